@@ -33,6 +33,9 @@ const MOST_TARGETS: usize = 10_000;
 /// For how long an end is repeated, where that is needed. Prometheus does the same.
 const END_REPEATED: Duration = Duration::from_mins(15);
 
+/// How long the news of a delivery can take to reach the other monitors.
+const REPLICATION: Duration = Duration::from_secs(5);
+
 /// When an order is due that is not to be tried again.
 const NEVER: Moment = Moment(u64::MAX);
 
@@ -191,10 +194,23 @@ impl Orders {
                 known.orders.waiting.truncate(1);
                 known.orders.waiting.push_back(orders.newest.clone());
                 (known.orders.newest, known.is_obsolete) = (orders.newest, true);
+                (known.owes_end, known.orders.has_failed) = (true, true);
             }
             return false;
         }
         self.is_rescued |= is_rescue;
+        if let Some(known) = self.all.get_mut(&subject)
+            && orders.is_final()
+            && !known.orders.is_done()
+            && known
+                .started
+                .is_some_and(|at| known.owes_end || now < at + REPLICATION)
+        {
+            known.orders.waiting = [orders.newest.clone()].into();
+            (known.orders.newest, known.due) = (orders.newest, now);
+            (known.owes_end, known.orders.has_failed) = (true, true);
+            return false;
+        }
         if orders.is_done() {
             self.all.remove(&subject);
             return true;
@@ -208,6 +224,7 @@ impl Orders {
         let mut scheduled = ScheduledOrders {
             has_begun: true,
             is_inherited: true,
+            started: self.all.get(&subject).and_then(|known| known.started),
             ..ScheduledOrders::new(orders, if is_due { now } else { NEVER })
         };
         if !is_settled && scheduled.orders.waiting.is_empty() && scheduled.is_unheard(self.receiver)
@@ -336,6 +353,7 @@ impl Orders {
         if !is_start {
             scheduled.orders.accepted_by = self.receiver.map(|_| ReceiverId::NOBODY);
         } else if result.is_ok() {
+            scheduled.started = Some(now);
             scheduled.orders.accepted_by = self.receiver;
         }
         match result {

@@ -45,6 +45,10 @@ pub struct ScheduledOrders {
     pub is_owed: bool,
     /// Until when a delivered end is repeated.
     pub kept_until: Moment,
+    /// When this monitor last delivered a start.
+    pub started: Option<Moment>,
+    /// Whether that start may have overtaken another monitor's end, which must then be repeated.
+    pub owes_end: bool,
     /// What another monitor has delivered while an attempt was running here.
     pub rescue: Option<Box<TargetOrders>>,
 }
@@ -64,6 +68,8 @@ impl ScheduledOrders {
             is_owed: false,
             kept_until: Moment(0),
             rescue: None,
+            started: None,
+            owes_end: false,
         }
     }
 
