@@ -67,6 +67,8 @@ pub(super) struct Hosts {
     pub revision: u64,
     /// When the rules were last applied.
     last_run: Clock,
+    /// The first and the last change of a host since then.
+    changed: Option<(Clock, Clock)>,
 }
 
 impl Hosts {
@@ -143,6 +145,7 @@ impl Hosts {
         if is_recounted || !touched.is_empty() || !up.is_empty() || self.has_new_excuses(step) {
             self.classify(ledger, &touched);
             self.count_groups(step, clock);
+            self.changed.get_or_insert((clock, clock)).1 = clock;
             self.note_change(clock);
         }
         self.review_groups(step, ledger);

@@ -84,6 +84,16 @@ impl<'a> Assignment<'a> {
         if !self.hosts.wake.is_some_and(|wake| self.ledger.is_due(wake)) {
             return;
         }
+        // A fresh verdict can make a page due at once, and a follower would race with the leader.
+        let delay = self.ledger.delay.unwrap_or_default();
+        if self
+            .hosts
+            .changed
+            .is_some_and(|(first, last)| self.now < last.min(first + delay))
+        {
+            return;
+        }
+        self.hosts.changed = None;
         self.hold_after_flaps();
         self.end_gathering();
         self.hosts.count_groups(self.step, self.ledger.clock);
