@@ -426,16 +426,24 @@ impl<'a> Search<'a> {
             self.hosts.saturating_sub(candidate.size),
             self.bad.len() - hosts.len(),
         );
-        let above: BTreeSet<_> = hosts
-            .iter()
-            .flat_map(|&host| self.domains.ancestors(host))
-            .collect();
+        let mut above: BTreeMap<_, usize> = BTreeMap::new();
+        for parent in hosts.iter().flat_map(|&host| self.domains.ancestors(host)) {
+            *above.entry(parent).or_default() += 1;
+        }
+        // A switch that ignores pings has not caused an outage that lies mostly elsewhere.
+        above.retain(|&parent, behind| {
+            2 * *behind >= hosts.len()
+                || self
+                    .domains
+                    .as_parent(parent)
+                    .is_some_and(|own| 2 * self.counts[own][0] >= self.counts[own][1])
+        });
         let is_cause = |parent: &TargetIndex| {
             !self.question.is_plain
                 && self.bad.contains_key(parent)
                 && self.domains.serves_mostly(*parent, hosts.len())
         };
-        let causes: BTreeSet<_> = above.into_iter().filter(is_cause).collect();
+        let causes: BTreeSet<_> = above.into_keys().filter(is_cause).collect();
         if !causes.is_empty() {
             let is_behind = |host: &&TargetIndex| {
                 self.domains
