@@ -27,11 +27,13 @@ impl Subscriber for Printer {
             clock_time(clock::seconds()),
             clock::elapsed().subsec_millis() / 100,
         );
-        event.record(&mut |field: &Field, value: &dyn Debug| {
-            if field.name() == "message" {
-                eprintln!("{time}.{tenths} {}: {value:?}", monitor_name(MONITOR.get()));
-            }
+        let mut line = String::new();
+        event.record(&mut |field: &Field, value: &dyn Debug| match field.name() {
+            "message" => line.insert_str(0, &format!("{value:?}")),
+            "incident" => line = format!("[{value:?}] {line}"),
+            _ => {}
         });
+        eprintln!("{time}.{tenths} {}: {line}", monitor_name(MONITOR.get()));
     }
 
     fn new_span(&self, _: &span::Attributes<'_>) -> span::Id {
