@@ -95,6 +95,20 @@ impl Assignment<'_> {
         };
         let (fleet, domains) = (self.fleet(), self.domains());
         let extent = domains.extent(&finding.scope);
+        let mut behind: BTreeMap<_, u32> = BTreeMap::new();
+        for parent in finding
+            .hosts
+            .iter()
+            .flat_map(|&host| domains.ancestors(host))
+        {
+            *behind.entry(parent).or_default() += 1;
+        }
+        let is_cause = |parent| {
+            domains
+                .as_parent(parent)
+                .zip(behind.get(&parent))
+                .is_some_and(|(own, hosts)| 2 * hosts > domains.all[own].size)
+        };
         let mut outside = finding
             .hosts
             .iter()
@@ -104,8 +118,7 @@ impl Assignment<'_> {
                 let own = fleet
                     .target(host)
                     .and_then(|target| fleet.label_of(target, name));
-                own.is_some_and(|own| own != value)
-                    && (name != "group" || domains.as_parent(host).is_none())
+                own.is_some_and(|own| own != value) && (name != "group" || !is_cause(host))
             })
         })
     }
