@@ -33,6 +33,9 @@ const START_TIME: Duration = Duration::from_secs(5);
 /// How often the monitors' lists are compared. Ballots can arrive far more often.
 const COMPARE_INTERVAL: Duration = Duration::from_millis(500);
 
+/// How long after the digest of a monitor's new lists its votes on the new targets can arrive.
+const VOTE_DELAY: Duration = Duration::from_secs(2);
+
 /// Which targets a monitor observes; `None`: all.
 pub type OwnShare = Option<Arc<TargetShare>>;
 
@@ -54,6 +57,8 @@ pub struct ClusterVerdicts {
     /// How many targets this monitor observes.
     share_size: IntGauge,
     next_comparison: Moment,
+    /// Until when each monitor's lists count as different.
+    differs_until: Vec<Moment>,
     /// The numbers whose votes count differently since the last fleet.
     unreviewed: Vec<u32>,
     /// Gives commands to the prober that receives beats.
@@ -117,6 +122,7 @@ impl ClusterVerdicts {
             leadership: watch::Sender::default().subscribe(),
             share: watch::Sender::new(agreement.wanted_share().cloned()),
             cluster,
+            differs_until: vec![Moment(0); names.len()],
             names,
             own,
             agreement,
@@ -162,7 +168,15 @@ impl ClusterVerdicts {
             services: fleet.services.iter().map(service_key).collect(),
             first_service: self.first_service as u32,
         };
-        self.cluster.set_fleet(digest(fleet, &keys.targets));
+        let digest = digest(fleet, &keys.targets);
+        if self.members.borrow()[self.own]
+            .fleet
+            .as_deref()
+            .is_some_and(|last| *last != digest)
+        {
+            self.differs_until.fill(now + VOTE_DELAY);
+        }
+        self.cluster.set_fleet(digest);
         if fleet.len() == 0 && fleet.unread.is_empty() && fleet.part.is_none() {
             // Streams open with the first votes, and a monitor of jobs alone has none.
             self.cluster.announce(Announcement::default());
@@ -174,7 +188,7 @@ impl ClusterVerdicts {
         self.share_size.set(fleet.len() as i64);
         let share = fleet.part.as_ref().map(|part| part.share.clone());
         let new = self.agreement.set_fleet(keys, share, patience);
-        let changed = self.compare_fleets();
+        let changed = self.compare_fleets(now);
         self.unreviewed.extend(changed);
         self.causes
             .retain(|&number, _| self.agreement.key(number).is_some());
@@ -182,9 +196,15 @@ impl ClusterVerdicts {
     }
 
     /// Notes whose lists differ, and returns the numbers that verdicts may have changed on.
-    fn compare_fleets(&mut self) -> Vec<u32> {
-        let differing = MemberSet::with_other_lists(&self.members.borrow(), self.own);
-        self.agreement.set_differing(differing)
+    fn compare_fleets(&mut self, now: Moment) -> Vec<u32> {
+        let members = self.members.borrow().clone();
+        for member in MemberSet::with_other_lists(&members, self.own).iter() {
+            self.differs_until[member] = now + VOTE_DELAY;
+        }
+        let differs =
+            |&member: &usize| members[member].confirms_up && now < self.differs_until[member];
+        self.agreement
+            .set_differing((0..members.len()).filter(differs).collect())
     }
 
     /// Notes this monitor's new opinion. A target, unlike a service, has a `recovery_time`.
@@ -252,7 +272,7 @@ impl ClusterVerdicts {
         if !all.is_empty() {
             changed = all;
         }
-        changed.extend(self.compare_fleets());
+        changed.extend(self.compare_fleets(now));
         changed.append(&mut self.unreviewed);
         if let Some(leader) = &self.leadership.borrow().leader
             && let Some(leader) = self.names.iter().position(|name| name == leader)
