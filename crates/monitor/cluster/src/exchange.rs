@@ -140,10 +140,12 @@ impl Cluster {
     }
 
     /// Tells the others what this monitor's targets are called.
-    pub fn set_fleet(&self, fleet: FleetDigest) {
+    pub fn set_fleet(&self, fleet: FleetDigest, warm_up: Duration) {
         let fleet = Some(Arc::new(fleet));
-        self.members
-            .send_modify(|members| Arc::make_mut(members)[self.own].fleet = fleet);
+        self.members.send_modify(|members| {
+            let own = &mut Arc::make_mut(members)[self.own];
+            (own.fleet, own.warm_up) = (fleet, warm_up);
+        });
     }
 
     /// Returns what is known of each monitor, and follows it.

@@ -2,7 +2,7 @@
 //!
 //! Monitors are numbered in the order of their names, so that all of them use the same numbers.
 
-use std::{net::SocketAddr, sync::Arc};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use heartprobe_metrics::Unfit;
 
@@ -52,6 +52,8 @@ pub struct MemberStatus {
     pub clock_offset: Option<i64>,
     /// What its targets are called; `None` until it is known.
     pub fleet: Option<Arc<FleetDigest>>,
+    /// How long a host that has died stays `up` there. Each monitor knows only its own.
+    pub warm_up: Duration,
 }
 
 impl Default for MemberStatus {
@@ -69,6 +71,7 @@ impl Default for MemberStatus {
             confirms_up: false,
             clock_offset: None,
             fleet: None,
+            warm_up: Duration::ZERO,
         }
     }
 }

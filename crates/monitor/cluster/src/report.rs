@@ -5,6 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use heartprobe_metrics::Unfit;
 use tokio::{sync::watch, time::sleep};
 
 use super::{
@@ -18,6 +19,9 @@ const DIFFERENCE: Duration = Duration::from_mins(1);
 
 /// How long votes may be missing before the log says so: monitors that start find each other within seconds.
 const UNHEARD: Duration = Duration::from_secs(10);
+
+/// The longest time for which a monitor abstains after a pause.
+const MAX_WARM_UP: Duration = Duration::from_secs(30);
 
 /// Whether another monitor's targets are called otherwise than this monitor's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,8 +61,9 @@ impl Reporter {
 
     /// Reports at this interval.
     pub async fn run(mut self, interval: Duration) {
+        let mut warm = Instant::now();
         loop {
-            self.update_fitness();
+            self.update_fitness(Instant::now() < warm);
             let members = self.members.borrow().clone();
             self.count(&members);
             self.log_unheard(&members, Instant::now());
@@ -71,13 +76,22 @@ impl Reporter {
                     tracing::warn!("{text}");
                 }
             }
+            let slept = Instant::now();
             sleep(interval).await;
+            if slept.elapsed() > interval + super::SILENCE {
+                // Until its next pings are judged, it holds up the hosts that died during the pause.
+                warm = Instant::now() + members[own].warm_up.min(MAX_WARM_UP);
+            }
         }
     }
 
     /// Has the others told whether this monitor is fit.
-    fn update_fitness(&self) {
-        let (is_fit, reasons) = self.metrics.monitor.fitness.get();
+    fn update_fitness(&self, was_paused: bool) {
+        let (mut is_fit, mut reasons) = self.metrics.monitor.fitness.get();
+        if was_paused && !reasons.contains(&Unfit::BehindSchedule) {
+            is_fit = false;
+            reasons.push(Unfit::BehindSchedule);
+        }
         self.members.send_if_modified(|members| {
             let own = &members[self.membership.own];
             let is_new = (own.is_fit, &own.reasons) != (is_fit, &reasons);

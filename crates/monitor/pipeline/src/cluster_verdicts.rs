@@ -176,7 +176,11 @@ impl ClusterVerdicts {
         {
             self.differs_until.fill(now + VOTE_DELAY);
         }
-        self.cluster.set_fleet(digest);
+        let classes = fleet.whole().classes.iter();
+        let warm_up = classes
+            .map(|class| class.time_to_miss(class.policy.critical_after.into()))
+            .max();
+        self.cluster.set_fleet(digest, warm_up.unwrap_or_default());
         if fleet.len() == 0 && fleet.unread.is_empty() && fleet.part.is_none() {
             // Streams open with the first votes, and a monitor of jobs alone has none.
             self.cluster.announce(Announcement::default());
