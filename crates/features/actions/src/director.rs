@@ -275,6 +275,8 @@ impl Director {
         let before = std::mem::replace(&mut self.last_run, clock::boot_time());
         let (is_fit, reasons) = self.options.metrics.fitness.get();
         let fitness = Fitness::new(is_fit, &reasons);
+        // Monitors that become fit together each lead until they hear of the others.
+        let has_recovered = is_fit && self.fitness != fitness;
         if std::mem::replace(&mut self.fitness, fitness) != fitness {
             self.last_poll = (0, Moment(0));
         }
@@ -292,7 +294,7 @@ impl Director {
         self.follow_dead(&live, now);
         let stands_in = self.options.leadership.borrow().stands_in;
         self.leaderless = stands_in.then(|| self.leaderless.unwrap_or(now));
-        if self.shared_orders.are_shared() && is_interrupted {
+        if self.shared_orders.are_shared() && (is_interrupted || has_recovered) {
             self.caught_up = now + CATCH_UP.as_nanos() as u64;
         }
         // Until the first fleet is probed, nobody knows who is covered.

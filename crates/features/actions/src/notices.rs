@@ -30,6 +30,9 @@ const LONGEST_WAIT: Duration = Duration::from_mins(2);
 /// How long an incident that was reported may be unknown here before it is taken for ended: a new leader may adopt it yet.
 const UNKNOWN: Duration = Duration::from_mins(1);
 
+/// Followers can open one incident twice. They agree on one of the two within this time.
+const RACE: Duration = Duration::from_secs(2);
+
 /// Returns the order for a message about an incident.
 pub fn incident_event(
     rule: &str,
@@ -187,8 +190,11 @@ impl Notices {
                 watch.changed = now;
             }
             let subject = subject(id);
+            let wait = rule
+                .wait
+                .max(RACE * u32::from(incident.headline.is_of_follower));
             let update = match orders.newest(&subject) {
-                None => (affected > 0 && has_passed(watch.first_seen, rule.wait)).then_some(false),
+                None => (affected > 0 && has_passed(watch.first_seen, wait)).then_some(false),
                 Some(_) if orders.is_owed(&subject) => (affected > 0).then_some(false),
                 Some(ActionEvent {
                     action: ActionPhase::Start,
