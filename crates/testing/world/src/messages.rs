@@ -43,6 +43,8 @@ pub struct Notice {
     pub summary: String,
     pub labels: BTreeMap<String, String>,
     pub update: bool,
+    /// Its host is the monitor that opened the incident.
+    pub url: String,
 }
 
 impl Message {

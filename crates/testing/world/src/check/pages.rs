@@ -146,7 +146,7 @@ fn repeats(truth: &Truth<'_>, earlier: &Alert<'_>, alert: &Alert<'_>) -> bool {
         && (staggered == 0 || margin == 0)
         && !truth.during(period).any(|own| own.has_amnesia)
         // Monitors that do not hear each other can open the same incident twice.
-        && (earlier.starts[0].monitor == alert.starts[0].monitor || truth.is_calm(before(earlier.written, DELIVERY)))
+        && (old.url.split('/').nth(2) == new.url.split('/').nth(2) || truth.is_calm(before(earlier.written, DELIVERY)))
 }
 
 /// Returns the hosts that were down from before an alert until its `end`, and have no other alert.
