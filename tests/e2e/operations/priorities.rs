@@ -17,7 +17,14 @@ actions: [{name: pager, trigger: incidents, webhook: {url: 'http://127.0.0.1:908
 
 const PINGS: &[&str] = &["prober", "publisher"];
 /// Scrapes and webhooks inherit the priority of Tokio's workers.
-const PAGES: &[&str] = &["incidents", "actions", "cluster", "tokio-rt-worker"];
+const PAGES: &[&str] = &[
+    "incidents",
+    "incident-store",
+    "known-dead",
+    "actions",
+    "cluster",
+    "tokio-rt-worker",
+];
 const BACKGROUND: &[&str] = &["history", "latency", "planner"];
 
 /// Returns the name and the nice value of each thread.

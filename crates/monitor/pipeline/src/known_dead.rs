@@ -25,7 +25,7 @@ const SLACK: Duration = Duration::from_secs(5);
 /// Starts the thread that checks the hosts.
 pub fn start(live: Arc<Live>) -> io::Result<Worker> {
     Worker::start("known-dead", Duration::MAX, move |stopped| {
-        threads::lower_priority();
+        threads::yield_to_probers();
         let mut known_dead = KnownDead::default();
         while supervisor::receive(&stopped, INTERVAL) == Err(mpsc::RecvTimeoutError::Timeout) {
             known_dead.release(&live, clock::monotonic());

@@ -131,7 +131,7 @@ impl IncidentStorage {
     ) -> io::Result<Self> {
         let (done, results) = mpsc::channel();
         let writer = Worker::start("incident-store", Duration::ZERO, move |inbox| {
-            threads::lower_priority();
+            threads::yield_to_probers();
             let failures = FailureLog::new(&MESSAGES);
             let mut journal = None;
             for Batch {
