@@ -1,4 +1,5 @@
 //! What one monitor tells another: a ballot is one message, with any number of votes.
+//! Votes need no sequence numbers, because the stream that carries them is ordered.
 //!
 //! ```text
 //! byte 0       bit 0: the receiver knows all of the sender's votes now, else more follow; bit 1: the sender has judged its share
