@@ -238,7 +238,7 @@ impl Agreement {
 
     /// Sets the monitors whose lists differ from this one's, likewise.
     pub fn set_differing(&mut self, differing: MemberSet) -> Vec<u32> {
-        if std::mem::replace(&mut self.votes.differing, differing) == differing {
+        if !self.votes.set_differing(differing) {
             return Vec::new();
         }
         let own = self
@@ -287,7 +287,7 @@ impl Agreement {
         let mut numbers = Vec::new();
         for key in keys {
             if let Some(number) = self.find(key) {
-                if self.has_other_lists() {
+                if self.votes.has_other_lists() {
                     self.vote(key);
                 }
                 numbers.push(number);
@@ -448,7 +448,7 @@ impl Agreement {
             Some(number) => {
                 let mut vote = self.own_vote(number);
                 // The flag has `up` sent, where the others would not take silence for a vote.
-                let is_asked = || self.has_other_lists() && self.votes.doubts(subject);
+                let is_asked = || self.votes.has_other_lists() && self.votes.doubts(subject);
                 vote.is_alive |= vote.state == State::Up && (!self.observes(subject) || is_asked());
                 Some(vote)
             }
@@ -457,10 +457,6 @@ impl Agreement {
             None => Some(State::Up.into()),
         };
         self.news.push(Vote { subject, state });
-    }
-
-    fn has_other_lists(&self) -> bool {
-        self.votes.differing != MemberSet::default()
     }
 
     fn observes(&self, subject: u64) -> bool {

@@ -23,7 +23,7 @@ pub struct Votes {
     /// Those that can judge. The votes of others do not count.
     fit: MemberSet,
     /// Those whose lists differ from this monitor's.
-    pub differing: MemberSet,
+    differing: MemberSet,
 }
 
 /// One of them.
@@ -47,6 +47,8 @@ struct HeldVotes {
     /// What it observes; `None`: all targets.
     share: Option<TargetShare>,
     is_judged: bool,
+    /// For last votes: whether the monitor may have lacked hosts that this one lists now.
+    had_other_lists: bool,
     /// What it holds of targets that are not up.
     exceptions: ByKey<Option<HeldState>>,
 }
@@ -124,7 +126,9 @@ impl Votes {
 
     /// Notes at `now` that a monitor is no longer heard.
     pub fn forget(&mut self, voter: usize, now: Moment) -> Changed {
+        let had_other_lists = self.differing.contains(voter);
         let voter = &mut self.voters[voter];
+        voter.held.had_other_lists = had_other_lists;
         voter.incomplete.clear();
         let held = std::mem::take(&mut voter.held);
         let subjects = held.exceptions.keys().copied().collect();
@@ -141,6 +145,21 @@ impl Votes {
     pub fn expire(&mut self, now: Moment) -> bool {
         let expire = |voter: &mut Voter| voter.last.take_if(|(_, at)| now.since(*at) > STAND_IN);
         self.voters.iter_mut().filter_map(expire).count() > 0
+    }
+
+    /// Sets whose lists differ from this monitor's, and returns whether that is new.
+    pub fn set_differing(&mut self, differing: MemberSet) -> bool {
+        for voter in differing.iter() {
+            if let Some((last, _)) = &mut self.voters[voter].last {
+                last.had_other_lists = true;
+            }
+        }
+        std::mem::replace(&mut self.differing, differing) != differing
+    }
+
+    /// Returns whether any monitor's lists differ from this one's.
+    pub fn has_other_lists(&self) -> bool {
+        self.differing != MemberSet::default()
     }
 
     /// Sets which monitors can judge, and returns whether that is new.
@@ -177,6 +196,9 @@ impl Votes {
                 && (!held.state.is_up() || opinions.decided() < needed && !opinions.has_dead_vote())
             {
                 opinions.add_last(held);
+                if last.had_other_lists && held == State::Up.into() {
+                    opinions.presume();
+                }
             }
         }
         opinions

@@ -344,6 +344,15 @@ impl ClusterVerdicts {
         }
     }
 
+    /// Returns whether no observer of a key of another shard is known to get answers.
+    pub fn is_only_presumed(&self, key: u64, now: Moment) -> bool {
+        self.agreement
+            .opinions_elsewhere(key, now)
+            .confirmed()
+            .reached()
+            == 0
+    }
+
     /// Returns the verdict that follows from these opinions, and why. `own` is this monitor's opinion among them, with its cause.
     fn conclude(
         &self,

@@ -28,6 +28,9 @@ use super::{Publisher, TargetOrService};
 /// How long an update runs before the publisher checks for messages again.
 const TIME_SLICE: Duration = Duration::from_millis(1);
 
+/// The time in which a monitor that lists a target takes it over from observers that may not.
+const CONFIRM_TIME: Duration = Duration::from_secs(10);
+
 /// If more updates are queued, the whole fleet is updated instead.
 const MOST_WAITING: usize = 1 << 20;
 
@@ -41,7 +44,7 @@ pub(super) struct SharedVerdicts {
     /// When the whole fleet is updated again, because the votes of a lost monitor expire.
     again: Option<Moment>,
     damping: FlapDamping<u64>,
-    /// The added targets on which nobody has voted yet, and until when silence does not count.
+    /// The keys that only silence would bring up, and until when it does not.
     unconfirmed: HashMap<u64, Moment>,
 }
 
@@ -114,12 +117,6 @@ impl Publisher {
                 self.publish_shared(&old, number, [Some(verdict.state()), None], verdict.at(now));
             }
             if let Some(verdict) = after {
-                let key = number
-                    .target(&new.fleet)
-                    .map(|target| new.fleet.key_of(target));
-                self.shared
-                    .unconfirmed
-                    .extend(key.map(|key| (key, now + super::last_run::GRACE)));
                 self.note_change(&new.fleet, number);
                 self.publish_shared(&new, number, [None, Some(verdict.state())], verdict.at(now));
             }
@@ -157,9 +154,11 @@ impl Publisher {
         for key in self.shared.damping.settle(now, |_| true) {
             shared.flapping.set(key, false);
         }
-        let expired = self.shared.unconfirmed.extract_if(|_, until| now >= *until);
-        let expired: Vec<_> = expired.map(|(key, _)| key).collect();
-        self.shared.unconfirmed.shrink_to_fit();
+        let unconfirmed = &mut self.shared.unconfirmed;
+        let expired = unconfirmed.iter().filter(|&(_, &until)| now >= until);
+        let expired: Vec<_> = expired.map(|(&key, _)| key).collect();
+        unconfirmed.retain(|_, until| now < *until + CONFIRM_TIME);
+        unconfirmed.shrink_to_fit();
         self.shared.add(expired);
         if self.shared.again.take_if(|at| now >= *at).is_some() {
             self.shared.add_all();
@@ -229,12 +228,15 @@ impl Publisher {
         } else {
             let is_service = matches!(number, TargetOrService::Service(_));
             let (state, cause) = cluster.verdict_elsewhere(key, is_service, before.state(), now);
-            if state != State::Up {
-                self.shared.unconfirmed.remove(&key);
-            } else if self.shared.unconfirmed.contains_key(&key) {
-                // Its observers may not list it yet.
+            let unconfirmed = &mut self.shared.unconfirmed;
+            if state == State::Up
+                && !before.state().is_up()
+                && cluster.is_only_presumed(key, now)
+                && now < *unconfirmed.entry(key).or_insert(now + CONFIRM_TIME)
+            {
                 return None;
             }
+            unconfirmed.remove(&key);
             Verdict::new(state, &cause, now)
         };
         (verdict.state() != before.state()).then_some((before, verdict))
