@@ -168,6 +168,9 @@ impl IncidentDriver {
             extension.set_able_to_judge(time, role != Role::Unable && !may_lose_reports);
         }
         let (overview, settings) = (self.live.overview(), board.settings.load_full());
+        if role == Role::Unable && self.has_judged && self.cluster.is_some() {
+            self.gray.isolated = Some(Instant::now());
+        }
         self.gray.refresh(&self.live, &overview, &settings, time);
         let changed = self.gray.take_changed();
         let mut view = LiveView::new(

@@ -47,6 +47,8 @@ pub struct GrayFailures {
     changed: Vec<TargetIndex>,
     next_search: Option<Instant>,
     last_sample: Option<Instant>,
+    /// When the monitor last had no quorum. Its own uplink may have lost the pings until then.
+    pub isolated: Option<Instant>,
 }
 
 impl GrayFailures {
@@ -147,7 +149,7 @@ impl GrayFailures {
             })
         };
         self.lossy_scopes.clear();
-        let mut losing = Vec::new();
+        let (mut losing, since_isolation) = (Vec::new(), self.isolated.map(|at| at.elapsed()));
         let len = own.fleet.targets.len();
         let troubled = observed.target_states.troubled(len);
         for index in union(&[&troubled, &observed.quality.degraded(len)]) {
@@ -167,17 +169,30 @@ impl GrayFailures {
             else {
                 continue;
             };
-            if loss::has_recent_loss(history.pings()) {
-                losing.push((host, history.pings()));
+            let pings = since_isolation.map_or(history.pings(), |time| {
+                let count = time
+                    .saturating_sub(reading.class.timeout)
+                    .div_duration_f64(reading.class.interval) as u32;
+                history.pings() & !u64::MAX.unbounded_shl(count)
+            });
+            if loss::has_recent_loss(pings) {
+                losing.push((host, pings));
             }
-            let condition =
-                loss::condition(history, false, time).or(match (reading.mtu(), slowness) {
-                    (MtuStatus::Limited(_), _) => Some(symptom(IncidentKind::Mtu)),
-                    (_, Slowness::Slow) => Some(symptom(IncidentKind::Slow)),
-                    (MtuStatus::Suspect, _) => Some(HostCondition::Suspect(IncidentKind::Mtu)),
-                    (_, Slowness::Rising) => Some(HostCondition::Suspect(IncidentKind::Slow)),
-                    (MtuStatus::Fine, Slowness::Usual) => None,
-                });
+            let is_doubtful = pings != history.pings() && pings.count_ones() < 2;
+            let of_loss = loss::condition(history, false, time).map(|own| {
+                if is_doubtful {
+                    HostCondition::Improving
+                } else {
+                    own
+                }
+            });
+            let condition = of_loss.or(match (reading.mtu(), slowness) {
+                (MtuStatus::Limited(_), _) => Some(symptom(IncidentKind::Mtu)),
+                (_, Slowness::Slow) => Some(symptom(IncidentKind::Slow)),
+                (MtuStatus::Suspect, _) => Some(HostCondition::Suspect(IncidentKind::Mtu)),
+                (_, Slowness::Rising) => Some(HostCondition::Suspect(IncidentKind::Slow)),
+                (MtuStatus::Fine, Slowness::Usual) => None,
+            });
             self.conditions
                 .extend(condition.map(|condition| (host, condition)));
         }
