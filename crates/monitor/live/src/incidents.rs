@@ -242,7 +242,7 @@ impl IncidentBoard {
             let end = own.headline.ended.unwrap_or_default();
             let late = Some(end.saturating_sub(LATE_END.as_millis() as u64));
             if let Some(theirs) = missed.remove(&own.headline.id)
-                && theirs.headline.ended < late
+                && (theirs.headline.ended < late || theirs.withdrawn > own.withdrawn)
             {
                 *own = theirs;
             }

@@ -90,7 +90,13 @@ impl Ledger {
             ended.contains(&own.id) || foreign.iter().any(|peer| supersedes(peer, own))
         };
         let mut orphans = Vec::new();
-        for open in self.open.extract_if(.., is_superseded).collect::<Vec<_>>() {
+        for mut open in self.open.extract_if(.., is_superseded).collect::<Vec<_>>() {
+            let twin = foreign.iter().find(|peer| {
+                peer.is_of_hosts() && open.count() > 0 && supersedes(peer, open.headline())
+            });
+            open.edit()
+                .successors
+                .extend(twin.map(|peer| peer.reference()));
             orphans.extend(open.hosts().map(|(host, _)| host));
             self.end(open, step.time);
         }
