@@ -120,7 +120,13 @@ impl RuleRunner {
         self.rule = rule;
         if let Some(webhook) = self.rule.action.webhook() {
             let repeats_ends = self.refreshes_alerts();
-            self.orders.configure(webhook.receiver(), repeats_ends, now);
+            // What a dry run has logged is still owed after a restart without it.
+            let receiver = if self.rule.dry_run {
+                crate::shared_orders::ReceiverId::DRY_RUN
+            } else {
+                webhook.receiver()
+            };
+            self.orders.configure(receiver, repeats_ends, now);
         }
     }
 

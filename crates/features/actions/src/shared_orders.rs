@@ -56,6 +56,8 @@ pub struct ReceiverId(pub u64);
 impl ReceiverId {
     /// Stands for a start that has not been accepted.
     pub const NOBODY: Self = Self(0);
+    /// Stands for a start that was only logged.
+    pub const DRY_RUN: Self = Self(1);
 }
 
 /// The administrative state of a server in HAProxy, from the least to the most restrictive.
