@@ -39,6 +39,8 @@ pub enum FailureKind {
     Transient,
     /// The receiver is overloaded, and may have named the time to wait.
     Throttled(Option<Duration>),
+    /// A proxy got no answer from the receiver, which may be overloaded or out of its reach.
+    Gateway,
     /// This order will never succeed, but others may.
     Refused,
     /// The receiver wants no more orders.
@@ -93,11 +95,10 @@ impl FailureKind {
         let wait = header.and_then(|value| retry_after(value.to_str().ok()?, now));
         match response.status() {
             StatusCode::GONE => Self::Gone,
-            StatusCode::TOO_MANY_REQUESTS
-            | StatusCode::BAD_GATEWAY
-            | StatusCode::GATEWAY_TIMEOUT => Self::Throttled(wait),
+            StatusCode::TOO_MANY_REQUESTS => Self::Throttled(wait),
             // Some APIs report a rate limit as 403.
             _ if wait.is_some() => Self::Throttled(wait),
+            StatusCode::BAD_GATEWAY | StatusCode::GATEWAY_TIMEOUT => Self::Gateway,
             // Wrong credentials are no fault of the message, and a reload can replace them.
             StatusCode::UNAUTHORIZED | StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_EARLY => {
                 Self::Transient
@@ -109,7 +110,7 @@ impl FailureKind {
 
     /// Returns whether retrying the same order can help.
     pub const fn is_retryable(self) -> bool {
-        matches!(self, Self::Transient | Self::Throttled(_) | Self::Partial)
+        !matches!(self, Self::Refused | Self::Gone)
     }
 }
 
@@ -143,7 +144,9 @@ mod tests {
             (408, "", Transient),
             (500, "", Transient),
             (410, "5", Gone),
-            (502, "", Throttled(None)),
+            (502, "", Gateway),
+            (504, "", Gateway),
+            (502, "7", after(7)),
             (429, "soon", Throttled(None)),
             (429, "7", after(7)),
             (429, "7.0", after(7)),

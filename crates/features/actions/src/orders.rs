@@ -335,7 +335,8 @@ impl Orders {
             let longest = repeat.unwrap_or(LONGEST_RETRY).min(LONGEST_RETRY);
             scheduled.attempts += 1;
             // A receiver that throttles this monitor has been reached.
-            if result == Err(FailureKind::Transient) && scheduled.orders.newest.incident.is_some() {
+            let is_unreached = matches!(result, Err(FailureKind::Transient | FailureKind::Gateway));
+            if is_unreached && scheduled.orders.newest.incident.is_some() {
                 scheduled.has_changed |= !std::mem::replace(&mut scheduled.orders.has_failed, true);
             }
             scheduled.due = after(doubled.min(longest).mul_f64(0.5 + jitter / 2.0));

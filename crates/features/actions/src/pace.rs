@@ -103,6 +103,7 @@ impl Pace {
                 self.next = self.next.max(after(now, pause));
                 self.paused_until = self.next;
             }
+            Err(FailureKind::Gateway) => self.finish(Err(FailureKind::Throttled(None)), now),
             Err(FailureKind::Gone) => self.gone_until = after(now, LONGEST_PAUSE),
             Err(FailureKind::Transient | FailureKind::Refused | FailureKind::Partial) => {}
         }
@@ -142,6 +143,13 @@ mod tests {
             pace.finish(Ok(()), at(32));
         }
         assert_eq!(pace.allowance(at(32)), usize::MAX);
+    }
+
+    #[test]
+    fn gateway_error_pauses_requests() {
+        let mut pace = Pace::default();
+        pace.finish(Err(FailureKind::Gateway), at(0));
+        assert_eq!([0, 1].map(|now| pace.allowance(at(now))), [0, 1]);
     }
 
     #[test]

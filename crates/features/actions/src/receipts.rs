@@ -165,6 +165,18 @@ mod tests {
     }
 
     #[test]
+    fn gateway_error_fails_a_page_but_throttling_does_not() {
+        for (failure, expected) in [
+            (FailureKind::Gateway, Failed),
+            (FailureKind::Throttled(None), Pending),
+        ] {
+            let mut trial = Trial::new(WEBHOOK);
+            trial.queue(false);
+            assert_eq!(trial.attempt(Err(failure)), expected);
+        }
+    }
+
+    #[test]
     fn refused_page_has_failed() {
         let mut trial = Trial::new(WEBHOOK);
         trial.queue(false);
