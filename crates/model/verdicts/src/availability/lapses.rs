@@ -33,7 +33,9 @@ pub(super) fn beyond_allowance(lapses: &[Lapse]) -> impl Iterator<Item = &Lapse>
     all_series.flat_map(|series| {
         let total: u64 = series.iter().map(|one| one.time.end - one.time.start).sum();
         // A single restart has kept to its real `restart_time`, or the host would have been dead.
-        let is_loop = series.iter().any(|one| one.outage != series[0].outage);
+        let mut restarts = series.iter().filter(|one| one.kind == LapseKind::Restart);
+        let first = restarts.next().map(|one| one.outage);
+        let is_loop = restarts.any(|one| Some(one.outage) != first);
         series.iter().filter(move |one| match one.kind {
             LapseKind::Unreachable => total > UNREACHABLE_ALLOWANCE,
             LapseKind::Restart => is_loop && total > RESTART_ALLOWANCE,

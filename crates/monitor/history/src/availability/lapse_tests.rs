@@ -185,3 +185,11 @@ fn discovered_host_keeps_its_time_to_boot() {
     assert_eq!(report(200), [0, 10, 0, 200]);
     assert_eq!(report(400), [1, 10, 400, 0]);
 }
+
+#[test]
+fn one_restart_and_an_unreachable_moment_are_no_reboot_loop() {
+    let trial = Trial::new().then(State::Critical, &Cause::RestartAnnounced, 1_200);
+    let trial = trial.up(10).unreachable(5).up(10);
+    // The restart has used up the allowance, so the five seconds count.
+    assert_eq!(trial.report(), [1, 1_220, 5, 0]);
+}
