@@ -15,8 +15,8 @@ const UNREACHABLE: [&str; 4] = [
     "too few monitors can tell",
 ];
 
-/// How the causes of a restarting host begin. A cluster records only the count of its votes.
-const RESTARTING: [&str; 2] = ["a restart was announced", "reachable from 0 of "];
+/// How the causes of a restarting host begin.
+const RESTARTING: [&str; 1] = ["a restart was announced"];
 
 /// What the cause of an event means for reports and replays.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

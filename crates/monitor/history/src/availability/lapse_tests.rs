@@ -134,13 +134,18 @@ fn unreachable_time_is_downtime_once_it_adds_up_to_over_a_minute() {
 
 #[test]
 fn reboot_loop_is_downtime_but_one_reboot_is_not() {
-    for cause in [Cause::RestartAnnounced, Cause::ReachableFrom(0, 3)] {
-        let report = |count, seconds| cycles(count, State::Critical, &cause, seconds);
-        assert_eq!(report(10, [90, 15]), [10, 150, 900, 0]);
-        assert_eq!(report(2, [90, 15]), [0, 210, 0, 0]);
-        assert_eq!(report(1, [1_200, 15]), [0, 1_215, 0, 0]);
-        assert_eq!(report(10, [90, 300]), [0, 3_900, 0, 0]);
-    }
+    let cause = Cause::RestartAnnounced;
+    let report = |count, seconds| cycles(count, State::Critical, &cause, seconds);
+    assert_eq!(report(10, [90, 15]), [10, 150, 900, 0]);
+    assert_eq!(report(2, [90, 15]), [0, 210, 0, 0]);
+    assert_eq!(report(1, [1_200, 15]), [0, 1_215, 0, 0]);
+    assert_eq!(report(10, [90, 300]), [0, 3_900, 0, 0]);
+}
+
+#[test]
+fn packet_loss_in_a_cluster_is_no_reboot_loop() {
+    let report = cycles(10, State::Critical, &Cause::ReachableFrom(0, 3), [90, 15]);
+    assert_eq!(report, [0, 1_050, 0, 0]);
 }
 
 #[test]
