@@ -252,10 +252,15 @@ impl StateTimeline {
 
     /// If the target is down at `now`, returns from when on a removal would leave that uncounted:
     /// from its addition if it still has time to boot, and otherwise from `now`.
-    pub fn uncounted_since(&self, now: u64) -> Option<u64> {
+    pub fn uncounted_since(&self, now: u64, gaps: &[Range<u64>]) -> Option<u64> {
         let boot = self.boot.filter(|&(deadline, _)| now <= deadline);
         let since = boot.map_or(now, |(deadline, _)| deadline - BOOT_TIME);
-        matches!(self.state, Some(State::Dead | State::Zombie)).then_some(since)
+        // A gap in the record ends a lapse.
+        let is_unreachable = self.lapse == Some(LapseKind::Unreachable)
+            && self.gaps == gaps.len()
+            && lapses::counts_as_down(&self.lapses, &(self.at..now));
+        let is_dead = matches!(self.state, Some(State::Dead | State::Zombie));
+        (is_dead || is_unreachable).then_some(since)
     }
 
     /// Returns when the target was down, unknown or not configured.

@@ -259,14 +259,16 @@ impl FleetHistory {
             .is_none()
             .then(|| self.resting.remove(&*event.target))
             .flatten();
-        if to.is_none() && timeline.uncounted_since(event.time) == Some(event.time) {
+        if to.is_none() && timeline.uncounted_since(event.time, &self.gaps) == Some(event.time) {
             self.resting
                 .insert(event.target, (event.time, timeline.cause()));
         }
         // Discovery may drop a host before its verdict, so a silent one counts too.
         let if_silent = (event.from == Some(State::Critical)).then_some(event.time);
         if to.is_none()
-            && let Some(since) = timeline.uncounted_since(event.time).or(if_silent)
+            && let Some(since) = timeline
+                .uncounted_since(event.time, &self.gaps)
+                .or(if_silent)
         {
             let departures = self.departures.entry(event.group).or_default();
             departures.push(Departure {

@@ -42,3 +42,17 @@ pub(super) fn beyond_allowance(lapses: &[Lapse]) -> impl Iterator<Item = &Lapse>
         })
     })
 }
+
+/// Returns whether an unreachable period that follows the `earlier` lapses counts as downtime.
+pub(super) fn counts_as_down(earlier: &[Lapse], unreachable: &Range<u64>) -> bool {
+    let mut start = unreachable.start;
+    let mut total = unreachable.end.saturating_sub(start);
+    for Lapse { time, .. } in earlier.iter().rev() {
+        if start >= time.end + RESOLVE_AFTER {
+            break;
+        }
+        total += time.end - time.start;
+        start = time.start;
+    }
+    total > UNREACHABLE_ALLOWANCE
+}

@@ -231,3 +231,28 @@ fn outage_goes_on_after_a_short_removal() {
     let counted = timeline.count(&(0..40), &coverage, &TimeSet::default(), 40);
     assert_eq!((counted.outages, counted.down), (1, 25));
 }
+
+#[test]
+fn unreachable_host_is_down_at_its_removal_once_its_lapses_count() {
+    let gaps = [0..100, 125_000..126_000];
+    let mut timeline = StateTimeline::default();
+    for (from, to, at) in [
+        (Up, Unknown, 10_000),
+        (Unknown, Up, 50_000),
+        (Up, Unknown, 100_000),
+    ] {
+        let change = StateChange {
+            at,
+            from: Some(from),
+            to: Some(to),
+            cause: 1,
+        };
+        timeline.change(change, &gaps[..1]);
+        if to == Unknown {
+            timeline.begin_lapse(LapseKind::Unreachable);
+        }
+    }
+    let since = |now| timeline.uncounted_since(now, &gaps[..1]);
+    assert_eq!([120_000, 121_000].map(since), [None, Some(121_000)]);
+    assert_eq!(timeline.uncounted_since(200_000, &gaps), None);
+}
