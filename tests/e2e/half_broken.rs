@@ -362,6 +362,9 @@ fn minority_that_regains_its_uplink_restarts_no_healthy_host() {
     expect_restarts(&dead);
     trial.until_page_is("delivered", &format!("pool/{victim}"), 0..5);
     let pages = trial.pager.with("start critical");
-    let is_true = |page: &String| dead.iter().any(|host| page.contains(host));
+    let is_true = |page: &String| {
+        page.split(|letter: char| !letter.is_ascii_digit() && letter != '.')
+            .any(|word| dead.iter().any(|host| host == word.trim_matches('.')))
+    };
     assert!(pages.iter().all(is_true), "{}", trial.logs());
 }
