@@ -119,7 +119,8 @@ fn measure(net: &Net, hosts: &mut Hosts, inventory: Inventory, bare: f64, is_las
     watch(&mut setup, inventory, 2);
     let during = Phase::between([&middle, &Reading::take(&setup.daemon, hosts)], &setup);
     let opened = setup.opened(SITE, killed);
-    during.print("during the outage", outage_aims(&during, killed, opened));
+    let aims = outage_aims(&during, killed, [opened, setup.pages.first().copied()]);
+    during.print("during the outage", aims);
     // A second page may still be on its way.
     setup.wait_until(Instant::now() + changes::UNTIL_PAGE);
     print_incidents(&setup.daemon);
@@ -167,16 +168,15 @@ fn calm_aims(before: &Phase) -> Aims {
     ])
 }
 
-fn outage_aims(during: &Phase, killed: SystemTime, opened: Option<SystemTime>) -> Aims {
-    let opened = opened.and_then(|opened| opened.duration_since(killed).ok());
+fn outage_aims(during: &Phase, killed: SystemTime, moments: [Option<SystemTime>; 2]) -> Aims {
+    let [opened, paged] = moments.map(|at| {
+        let delay = at.and_then(|at| at.duration_since(killed).ok());
+        delay.map_or(f64::INFINITY, |delay| delay.as_secs_f64())
+    });
     let lag = during.counts.lag.quantile(0.99);
     Aims(vec![
-        at_most(
-            "time until the site's incident opens",
-            opened.map_or(f64::INFINITY, |opened| opened.as_secs_f64()),
-            22.0,
-            time,
-        ),
+        at_most("time until the site's incident opens", opened, 22.0, time),
+        at_most("time until its page arrives", paged, 60.0, time),
         at_most("a scrape of alerts", during.scrapes[0][0], 2.0, time),
         (
             "lag during the outage under 10 ms at p99".into(),
