@@ -103,7 +103,7 @@ impl Users {
             };
             let is_right = if is_suspect {
                 wait();
-                threads::run_in_turn(&SUSPECT_CHECKS, check).await
+                threads::run_at_low_priority(&SUSPECT_CHECKS, check).await
             } else {
                 // If the client does not wait for it, its next request is answered at once.
                 let checked = tokio::spawn(threads::run_in_turn(&CHECKS, check));

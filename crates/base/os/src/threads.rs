@@ -119,6 +119,21 @@ pub async fn run_in_turn<T: Send + 'static>(
     .await
 }
 
+/// Works like [`run_in_turn`], at a [lower priority](lower_priority).
+///
+/// # Errors
+/// As [`run`].
+pub async fn run_at_low_priority<T: Send + 'static>(
+    places: &'static Semaphore,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> io::Result<T> {
+    let lowered = move || {
+        lower_priority();
+        work()
+    };
+    run_in_turn(places, lowered).await
+}
+
 /// Returns whether the caller of the surrounding [`run_in_turn`] has stopped waiting. Long loops use this to end early.
 pub fn is_abandoned() -> bool {
     CALLER.with(|cell| cell.get().is_some_and(|caller| caller.strong_count() == 0))

@@ -144,7 +144,7 @@ async fn search(
     group: String,
     list: impl FnOnce(&Overview<'_>, &str) -> Value + Send + 'static,
 ) -> Response {
-    let found = threads::run_in_turn(&threads::SEARCHES, move || {
+    let found = threads::run_at_low_priority(&threads::SEARCHES, move || {
         let (index, overview) = (catalog.index(), catalog.live.overview());
         match overview.fleet.unread_list_of(&group) {
             // After an error clients keep the instances that they know.

@@ -149,7 +149,8 @@ async fn get_latency(
         .get()
         .cloned();
     let found =
-        threads::run_in_turn(&threads::SEARCHES, move || Subject::find(&live, &query)).await;
+        threads::run_at_low_priority(&threads::SEARCHES, move || Subject::find(&live, &query))
+            .await;
     let subject =
         found.map_err(|error| Problem(StatusCode::SERVICE_UNAVAILABLE, error.to_string()))??;
     let mut report = LatencyReport {

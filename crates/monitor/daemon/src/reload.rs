@@ -77,6 +77,7 @@ async fn read(
     let file = path.clone();
     let reading = threads::run(move || {
         let _place = place;
+        threads::lower_priority();
         config::load(&file, &sections).inspect(|_| heartprobe_http::reload_system_authorities())
     });
     let config = timeout(longest, reading).await.with_context(hangs)?;

@@ -97,15 +97,20 @@ pub fn searching(paths: Router<Arc<WebState>>) -> Router<Arc<WebState>> {
 /// Answers a question on another thread: it may look at every target of a large fleet, and the event loop has more urgent things
 /// to do.
 pub(super) async fn search(question: Request, next: Next) -> Response {
-    answer_in_turn(&threads::SEARCHES, question, next).await
+    answer_in_turn(&threads::SEARCHES, threads::lower_priority, question, next).await
 }
 
-/// The same for a change of maintenance, which evaluates selectors.
+/// The same for a change of maintenance, which evaluates selectors. Pages depend on it.
 async fn change(request: Request, next: Next) -> Response {
-    answer_in_turn(&CHANGES, request, next).await
+    answer_in_turn(&CHANGES, threads::yield_to_probers, request, next).await
 }
 
-async fn answer_in_turn(places: &'static Semaphore, question: Request, next: Next) -> Response {
+async fn answer_in_turn(
+    places: &'static Semaphore,
+    set_priority: fn(),
+    question: Request,
+    next: Next,
+) -> Response {
     let runtime = Handle::current();
     let (_waiting, left) = oneshot::channel::<()>();
     let answer = async {
@@ -116,7 +121,10 @@ async fn answer_in_turn(places: &'static Semaphore, question: Request, next: Nex
             answer = next.run(question) => answer,
         }
     };
-    let answered = threads::run_in_turn(places, move || runtime.block_on(answer));
+    let answered = threads::run_in_turn(places, move || {
+        set_priority();
+        runtime.block_on(answer)
+    });
     answered.await.unwrap_or_else(|error| {
         Problem(StatusCode::SERVICE_UNAVAILABLE, error.to_string()).into_response()
     })
@@ -143,10 +151,7 @@ pub async fn read_history<T: Send + 'static>(
     let Some(folder) = shared.web.history.clone() else {
         return Err(unavailable("this monitor records no events".to_owned()));
     };
-    let read = threads::run_in_turn(&HISTORY_READERS, move || {
-        threads::lower_priority();
-        read(&folder)
-    });
+    let read = threads::run_at_low_priority(&HISTORY_READERS, move || read(&folder));
     match timeout(DISK_TIMEOUT, read).await {
         Ok(read) => read
             .flatten()

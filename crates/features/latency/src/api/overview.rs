@@ -134,7 +134,7 @@ pub(super) async fn get_overview(
             query.of,
         )
     };
-    let found = threads::run_in_turn(&threads::SEARCHES, find).await;
+    let found = threads::run_at_low_priority(&threads::SEARCHES, find).await;
     let members =
         found.map_err(|error| Problem(StatusCode::SERVICE_UNAVAILABLE, error.to_string()))??;
     let mut overview = LatencyOverview {
