@@ -258,9 +258,10 @@ fn suspended_rule_only_repeats_what_alertmanager_has() {
 
 #[test]
 fn returned_leader_sends_nothing_about_an_incident_that_has_ended() {
-    // Its last message was delivered, waits for a retry, or is still under way.
+    // Its last message was delivered, waits for a retry, or is still under way. A message
+    // that may have arrived after the end needs another end.
     for (answer, expected) in [
-        (Some(Ok(())), &[][..]),
+        (Some(Ok(())), &["end 0"][..]),
         (Some(Err(FailureKind::Transient)), &[]),
         (None, &["end 0"]),
     ] {
