@@ -287,7 +287,7 @@ impl Agreement {
         let mut numbers = Vec::new();
         for key in keys {
             if let Some(number) = self.find(key) {
-                if self.votes.has_other_lists() {
+                if self.opinions[number].state == State::Up {
                     self.vote(key);
                 }
                 numbers.push(number);
@@ -448,8 +448,9 @@ impl Agreement {
             Some(number) => {
                 let mut vote = self.own_vote(number);
                 // The flag has `up` sent, where the others would not take silence for a vote.
-                let is_asked = || self.votes.has_other_lists() && self.votes.doubts(subject);
-                vote.is_alive |= vote.state == State::Up && (!self.observes(subject) || is_asked());
+
+                vote.is_alive |= vote.state == State::Up
+                    && (!self.observes(subject) || self.votes.doubts(subject));
                 Some(vote)
             }
             // It is not among this monitor's targets; silence would mean that it is up.

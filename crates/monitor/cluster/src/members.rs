@@ -45,7 +45,7 @@ pub struct MemberStatus {
     pub reasons: Vec<Unfit>,
     /// Whether it understands the [beats](super::beats) that others have heard. Older versions do not.
     pub hears_beats: bool,
-    /// Whether it votes `up` explicitly on a doubted host while lists differ. Releases up to 0.4.0
+    /// Whether it votes `up` explicitly on a host that another doubts. Releases up to 0.4.0
     /// stay silent.
     pub confirms_up: bool,
     /// By how many seconds its clock is ahead of this monitor's. Older versions do not say.

@@ -158,7 +158,7 @@ impl Votes {
     }
 
     /// Returns whether any monitor's lists differ from this one's.
-    pub fn has_other_lists(&self) -> bool {
+    fn has_other_lists(&self) -> bool {
         self.differing != MemberSet::default()
     }
 
@@ -231,16 +231,18 @@ impl Votes {
         voters.any(|voter| matches!(voter.held.exceptions.get(&subject), Some(Some(_))))
     }
 
-    /// Returns whether another monitor observes a target or a service, and does not hold it up.
+    /// Returns whether the vote of another monitor calls for an explicit `up`.
     pub fn doubts(&self, subject: u64) -> bool {
         let votes = self
             .voters
             .iter()
             .map(|voter| voter.held.exceptions.get(&subject));
-        votes
-            .flatten()
-            .flatten()
-            .any(|held| held.state != State::Up)
+        votes.flatten().flatten().any(|held| match held.state {
+            State::Up => false,
+            // The veto must already stand when lists begin to differ.
+            State::Critical | State::Dead | State::Zombie => true,
+            _ => self.has_other_lists(),
+        })
     }
 
     /// Returns the keys on which other monitors have voted explicitly, some of them repeatedly.
