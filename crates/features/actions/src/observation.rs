@@ -129,7 +129,9 @@ impl Observation {
             .filter(|host| host.pings.state == State::Dead || !self.stale_votes.are_shared());
         let is_stale = match own {
             Some(host) => service.is_none() && !host.is_fresh(self.fleet.class_of(known), now),
-            None => state == State::Dead && self.stale_votes.may_decide(self.fleet.key_of(known)),
+            None => {
+                state == State::Dead && self.stale_votes.may_decide(self.fleet.key_of(known), now)
+            }
         };
         let since = own.map_or(since, |host| since.max(host.hidden));
         let time = match service {

@@ -6,7 +6,7 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use heartprobe_metrics::Unfit;
 
-use super::{fleet_digest::FleetDigest, gossip::Presence};
+use super::{fleet_digest::FleetDigest, gossip::Presence, quorum::Quorum};
 
 /// All monitors of a cluster, by their numbers.
 pub type Members = Arc<[MemberStatus]>;
@@ -90,8 +90,10 @@ const CONFIRMS_UP: u8 = 1 << 5;
 
 impl MemberStatus {
     /// Returns whether its votes count. With a link down, it still judges the hosts on other links.
-    pub fn may_vote(&self) -> bool {
-        self.is_fit || self.reasons == [Unfit::LinkDown]
+    /// Its other votes are stale, though, so they must be marked and open to a veto.
+    pub fn may_vote(&self, quorum: Quorum) -> bool {
+        self.is_fit
+            || self.reasons == [Unfit::LinkDown] && self.confirms_up && quorum == Quorum::Majority
     }
 
     /// Returns whether it may lead, and take a shard.
@@ -259,6 +261,6 @@ fn minority_looks_unfit_only_to_older_releases() {
     assert_eq!(message, [STATUS, 0, IN_MINORITY]);
     let mut heard = MemberStatus::default();
     assert!(heard.update(&message) && heard.is_fit && !heard.is_sound());
-    assert!(heard.may_vote());
+    assert!(heard.may_vote(Quorum::Majority));
     assert!(heard.update(&[STATUS, 1, 0]) && heard.is_sound());
 }

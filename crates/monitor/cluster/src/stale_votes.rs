@@ -28,6 +28,22 @@ struct KnownVotes {
     quorum: Option<usize>,
     own: Arc<BTreeSet<u64>>,
     peers: BTreeMap<usize, BTreeSet<u64>>,
+    /// Those of lost monitors, and until when their votes stand in.
+    lost: BTreeMap<usize, (BTreeSet<u64>, Moment)>,
+}
+
+impl KnownVotes {
+    fn lose(&mut self, peer: usize) {
+        if let Some(keys) = self.peers.remove(&peer) {
+            self.lost.insert(
+                peer,
+                (
+                    keys,
+                    heartprobe_os::clock::monotonic() + super::votes::STAND_IN,
+                ),
+            );
+        }
+    }
 }
 
 #[derive(Serialize, Deserialize)]
@@ -51,11 +67,16 @@ impl StaleVotes {
     }
 
     /// Returns whether stale votes alone would be enough for the verdict on a host.
-    pub fn may_decide(&self, key: u64) -> bool {
+    pub fn may_decide(&self, key: u64, now: Moment) -> bool {
         let known = self.known();
+        let lost = known
+            .lost
+            .values()
+            .filter_map(|(keys, until)| (now < *until).then_some(keys));
         let stale = known
             .peers
             .values()
+            .chain(lost)
             .chain([&*known.own])
             .filter(|keys| keys.contains(&key));
         known.quorum.is_some_and(|quorum| stale.count() >= quorum)
@@ -111,7 +132,7 @@ impl Topic for StaleVotes {
     }
 
     fn open_stream(&self, from: usize) {
-        self.known().peers.remove(&from);
+        self.known().lose(from);
     }
 
     fn hear(&self, message: &TopicMessage<'_>) -> Result<bool, serde_json::Error> {
@@ -135,7 +156,7 @@ impl Topic for StaleVotes {
 
     fn set_heard(&self, from: usize, until: Moment) {
         if until == Moment(0) {
-            self.known().peers.remove(&from);
+            self.known().lose(from);
         }
     }
 }

@@ -271,7 +271,8 @@ impl ClusterVerdicts {
             PeerMessage::Silence(from) => self.agreement.forget(from, now),
         };
         let members = self.members.borrow_and_update().clone();
-        let fit = (0..members.len()).filter(|&member| members[member].may_vote());
+        let quorum = self.agreement.rules().quorum;
+        let fit = (0..members.len()).filter(|&member| members[member].may_vote(quorum));
         let all = self.agreement.set_fit(fit.collect());
         if !all.is_empty() {
             changed = all;
