@@ -39,6 +39,8 @@ struct DeadHost {
     changed: Moment,
     /// When the count was last found standing still.
     hidden: Moment,
+    /// How many pings in a row each followed such a gap, as those to a vacant address do.
+    sparse: u32,
 }
 
 impl DeadHost {
@@ -97,8 +99,17 @@ impl Observation {
                 pings,
                 changed: now,
                 hidden: Moment(0),
+                sparse: 0,
             });
             if host.pings != pings {
+                host.sparse = if host.hidden > host.changed {
+                    host.sparse + 1
+                } else {
+                    0
+                };
+                if host.sparse.min(pings.missed) > class.policy.dead_after {
+                    host.hidden = Moment(0);
+                }
                 (host.pings, host.changed) = (pings, now);
             } else if now.since(host.changed + MARGIN) > judging_time(class, State::Dead) {
                 host.hidden = now;
@@ -193,6 +204,11 @@ mod tests {
         assert_eq!(run(4, [Unsent, Missed]), [false, true]);
         assert_eq!(run(3, [Missed, Missed]), [false, true]);
         assert_eq!(run(1, [Missed, Missed]), [true, true]);
+        // A vacant address gets a ping only every few minutes.
+        for is_enough in [false, false, false, true, true] {
+            assert_eq!(run(60, [Unsent, Missed]), [false, true]);
+            assert_eq!(run(1, [Missed, Missed]), [is_enough, true]);
+        }
     }
 
     #[test]
