@@ -7,8 +7,8 @@ use heartprobe_time::Moment;
 
 use super::members::{MemberSet, MemberStatus};
 
-/// Groups up to this size are cheap to probe twice.
-const SMALL_GROUP: u32 = 10_000;
+/// Groups with this many hosts in all are cheap to probe twice.
+const SMALL_GROUPS: u32 = 10_000;
 
 /// How long a difference must last. A large group must not move whenever the monitors refresh
 /// their lists at different times.
@@ -53,21 +53,30 @@ impl ListDifferences {
             std::mem::take(&mut self.since),
             members.iter().filter(|member| member.is_heard()).count(),
         );
-        for (group, peers) in by_group(members, own) {
-            let size = members[own]
+        let size = |group: &str| {
+            members[own]
                 .fleet
                 .as_ref()
-                .map_or(0, |fleet| fleet.targets(&group));
-            let delay = match size {
-                0 => continue,
-                ..=SMALL_GROUP => SMALL_DELAY,
-                // Only a majority is known to have the capacity.
-                _ if heard - peers.len() <= members.len() / 2 => continue,
-                _ => LARGE_DELAY,
+                .map_or(0, |fleet| fleet.targets(group))
+        };
+        let mut groups: Vec<_> = by_group(members, own)
+            .into_iter()
+            .filter(|(group, _)| size(group) > 0)
+            .collect();
+        groups.sort_by_key(|(group, _)| size(group));
+        let mut total = 0;
+        for (group, peers) in groups {
+            total += size(&group);
+            // Only a majority is known to have the capacity for more.
+            let is_majority = heard - peers.len() > members.len() / 2;
+            let delay = if total <= SMALL_GROUPS {
+                Some(SMALL_DELAY)
+            } else {
+                is_majority.then_some(LARGE_DELAY)
             };
             for key in peers.into_iter().map(|peer| (group.clone(), peer)) {
                 let since = before.get(&key).copied().unwrap_or(now);
-                if now >= since + delay {
+                if delay.is_some_and(|delay| now >= since + delay) {
                     self.covered_until.insert(key.clone(), now + OVERLAP);
                 }
                 self.since.insert(key, since);
