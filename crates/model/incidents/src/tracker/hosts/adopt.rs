@@ -251,7 +251,8 @@ impl Assignment<'_> {
             sort(&mut candidates);
             hosts = self.within(offer, &candidates);
             hosts.retain(|&host| self.hosts.has_labels(offer, host));
-            if offer.pattern == Pattern::Outage {
+            let shared = self.step.view.members_elsewhere(&offer.id);
+            if offer.pattern == Pattern::Outage && shared.iter().all(|own| own.is_truncated) {
                 hosts.extend(self.causes_of(&hosts, &candidates));
             }
         }

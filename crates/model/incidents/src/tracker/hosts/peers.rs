@@ -53,8 +53,10 @@ impl PeerStatus {
         status
     }
 
-    pub fn of(&self, member: &Member) -> Option<Status> {
-        self.by_key.get(&member.key).copied().or(self.rest)
+    /// A host that `left_down` here may have left everywhere, so only its key proves a recovery.
+    pub fn of(&self, member: &Member, left_down: bool) -> Option<Status> {
+        let rest = self.rest.filter(|&rest| rest != Status::Well || !left_down);
+        self.by_key.get(&member.key).copied().or(rest)
     }
 }
 
@@ -95,6 +97,9 @@ impl Hosts {
         SharedOutages {
             members: members.collect(),
             down: down
+                .filter(|&(host, _)| {
+                    !self.is_elastic(host) && !self.troubles.has_never_answered(host)
+                })
                 .filter_map(|(host, _)| self.address(host))
                 .take(MAX_SHARED)
                 .collect(),
@@ -125,10 +130,18 @@ impl Hosts {
         }
     }
 
-    fn troubled_by_address(&self) -> HashMap<IpAddr, Vec<TargetIndex>> {
+    fn troubled_by_address(&self, step: &Step<'_>) -> HashMap<IpAddr, Vec<TargetIndex>> {
+        let mut wanted = HashSet::default();
+        for theirs in step
+            .peers
+            .iter()
+            .flat_map(|peer| step.view.members_elsewhere(&peer.id))
+        {
+            wanted.extend(theirs.affected.iter().filter_map(|own| own.1));
+        }
         let mut hosts: HashMap<_, Vec<_>> = HashMap::default();
         for (host, _) in self.troubles.iter() {
-            if let Some(address) = self.address(host) {
+            if let Some(address) = self.address(host).filter(|own| wanted.contains(own)) {
                 hosts.entry(address).or_default().push(host);
             }
         }
@@ -179,7 +192,7 @@ impl Hosts {
                     .extend(self.awaits(headline, host).then_some(host));
             } else if let Some(hosts) = address.and_then(|own| {
                 by_address
-                    .get_or_init(|| self.troubled_by_address())
+                    .get_or_init(|| self.troubled_by_address(step))
                     .get(&own)
             }) {
                 // Under a name that only a minority knows, a host gets no verdict.

@@ -80,7 +80,7 @@ impl Hosts {
             let Subject::Host(host) = subject else {
                 let peers = elsewhere.get_or_insert_with(|| PeerStatus::new(step, &headline.id));
                 return peers
-                    .of(member)
+                    .of(member, self.inventory.debts.0.contains_key(&member.key))
                     .unwrap_or_else(|| self.status_of_removed(step, &incident, member));
             };
             let named = services
