@@ -4,6 +4,7 @@
 use std::{
     collections::{BTreeSet, HashMap, HashSet},
     sync::Arc,
+    time::Duration,
 };
 
 use heartprobe_fleet::ServiceId;
@@ -12,6 +13,8 @@ use heartprobe_live::{events::Subject, overview::Overview};
 use heartprobe_time::Moment;
 
 use crate::{ActionRule, Orders, selection::Candidate};
+
+const MATCH_TIME: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
 pub struct Absences {
@@ -73,6 +76,17 @@ impl Absences {
         }
         candidates
             .retain(|own| !held.contains_key(&own.subject) && !successors.contains(&own.subject));
+        // Any new death may be that of a renamed host, until the tracker has matched the names.
+        if self
+            .unlisted
+            .values()
+            .any(|&since| now < since + MATCH_TIME)
+        {
+            candidates.retain(|own| {
+                active.contains(&own.subject)
+                    || own.since.is_none_or(|since| now >= since + MATCH_TIME)
+            });
+        }
         candidates.extend(held.keys().map(|subject| Candidate {
             subject: subject.clone(),
             since: None,
