@@ -302,6 +302,9 @@ impl FleetView for LiveView<'_> {
             State::Dead => of(IncidentKind::Down, Some(verdict)),
             State::Unknown => match (self.cut(host), verdict.bare_cause()) {
                 (Cut::Maintenance, _) => HostCondition::Maintenance,
+                _ if target.address.is_none() && fleet.class_of(target).needs_address() => {
+                    self.unwatched(Symptom::UNRESOLVED, verdict)
+                }
                 (Cut::Outage, _) | (_, Cause::MassFailure(_)) => {
                     of(IncidentKind::Down, Some(verdict))
                 }
@@ -312,9 +315,6 @@ impl FleetView for LiveView<'_> {
                         .is_some_and(|at| self.outages.is_down(at.ip())) =>
                 {
                     HostCondition::Unknown
-                }
-                _ if target.address.is_none() && fleet.class_of(target).needs_address() => {
-                    self.unwatched(Symptom::UNRESOLVED, verdict)
                 }
                 _ => self.unwatched(Symptom::UNREACHABLE, verdict),
             },
