@@ -386,6 +386,11 @@ impl ClusterVerdicts {
                 let own = own_cause().filter(Cause::proves_life);
                 own.unwrap_or(Cause::KnownAlive)
             }
+            State::Critical
+                if opinions.reached() == 0 && own_cause() == Some(Cause::RestartAnnounced) =>
+            {
+                Cause::RestartAnnounced
+            }
             // Another monitor may have counted its last failure a moment sooner.
             State::Critical | State::Zombie
                 if let Some(failed @ Cause::Failed(_)) = own_cause() =>
