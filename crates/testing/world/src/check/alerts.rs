@@ -4,7 +4,10 @@ use std::net::Ipv4Addr;
 
 use ipnet::Ipv4Net;
 
-use super::{DELIVERY, DETECTION};
+use super::{
+    DELIVERY, DETECTION,
+    truth::{Truth, before},
+};
 use crate::{
     fleet::{self, ALL, SITES, SPARE, Set, filter, with_children, with_label},
     messages::{Message, Notice},
@@ -46,11 +49,19 @@ impl Alert<'_> {
 
     /// Returns for how long after their last failure it may count hosts. Loss is a rate over the
     /// last 64 pings, by `docs/loss.md`.
-    pub fn evidence_window(&self) -> Seconds {
+    pub fn evidence_window(&self, truth: &Truth<'_>) -> Seconds {
+        let window = 64 * 5;
+        let recent = truth.during(before(self.written, window + DETECTION));
+        let mut down: Vec<_> = recent.map(|own| own.maybe_down & self.scope).collect();
+        down.insert(0, 0);
+        let gaps = down
+            .windows(2)
+            .filter(|pair| pair[1] & !pair[0] != 0)
+            .count();
         DETECTION
             + DELIVERY
-            + if self.notice.kind == "loss" {
-                64 * 5
+            + if self.notice.kind == "loss" && gaps > 1 {
+                window
             } else {
                 0
             }

@@ -50,8 +50,9 @@ fn wrong_size(
     }
     // A member counts until it is well, whichever symptom it has by then.
     let unwell = |own: &Facts| may_have_symptom(alert, own) | own.maybe_unwell();
-    let most = (alert.hosts & truth.believed(message.written(), alert.evidence_window(), unwell))
-        .count_ones();
+    let most = (alert.hosts
+        & truth.believed(message.written(), alert.evidence_window(truth), unwell))
+    .count_ones();
     (alert.is_page() && notice.affected > most).then(|| {
         format!(
             "counts {} hosts, but at most {most} with its labels fail",

@@ -79,7 +79,7 @@ fn moved(alert: &Alert<'_>, facts: &Facts) -> Set {
 
 /// Returns the hosts that can justify a page.
 fn accused(truth: &Truth<'_>, alert: &Alert<'_>) -> Set {
-    let suspects = truth.believed(alert.written, alert.evidence_window(), |own| {
+    let suspects = truth.believed(alert.written, alert.evidence_window(truth), |own| {
         may_have_symptom(alert, own)
     });
     // A window can get lost with its monitor, and it selects hosts by name.
