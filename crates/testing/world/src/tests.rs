@@ -153,7 +153,12 @@ fn further_timelines_of_one_monitor() {
 
 #[test]
 fn timelines_of_clusters() {
-    play_timelines("cluster", |_| true);
+    play_timelines("cluster", |position| position % 2 == 0);
+}
+
+#[test]
+fn further_timelines_of_clusters() {
+    play_timelines("cluster", |position| position % 2 == 1);
 }
 
 /// The seed decides whether the kill comes before or after each write that follows the page.
