@@ -82,6 +82,16 @@ impl<'a> Truth<'a> {
             for (memory, own) in memories.iter_mut().zip(&states[now as usize].monitors) {
                 memory.follow(own, &mut facts);
             }
+            // An announcement holds until the host is back, whichever fault keeps it off.
+            let announced = states[..now as usize]
+                .iter()
+                .rev()
+                .take(5 * MINUTE as usize)
+                .fold(0, |all, old| all | old.restarting);
+            facts.restarting |= truth.seconds.last().map_or(0, |last| last.restarting)
+                & announced
+                & states[now as usize].offline;
+            facts.dead &= !facts.restarting;
             known &= !facts.unrecognised;
             truth.seconds.push(facts);
             let settings = scenario.settings;
