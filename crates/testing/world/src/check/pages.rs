@@ -97,7 +97,12 @@ fn accused(truth: &Truth<'_>, alert: &Alert<'_>) -> Set {
         all | event.hosts & !with_children(event.hosts & *SWITCHES)
     });
     let excused = truth.always(before(alert.written, DETECTION), |own| {
-        (own.in_maintenance | own.excused & !alone) & !own.maybe_unwatched
+        let absent = if alert.is_about_a_group() {
+            moved(alert, own)
+        } else {
+            0
+        };
+        (own.in_maintenance | own.excused & !alone) & !own.maybe_unwatched & !absent
     });
     alert.hosts & suspects & if is_reliable { !excused } else { Set::MAX }
 }
