@@ -61,7 +61,9 @@ fn may_repeat(truth: &Truth<'_>, host: Set, last: Seconds, now: Seconds) -> bool
     // An attempt in flight is repeated after a kill, and by a new leader.
     !truth.is_calm(last..=last + 1)
         || truth.during(last..=now).any(is_forgotten)
-        || unlisted.count() as Seconds + DETECTION >= REST
+        // A host that was once taken for another has two records, and may return to the older one.
+|| truth.ever(0..=last, |own| own.unrecognised) & truth.ever(last..=now, |own| own.relisted) & host != 0
+|| unlisted.count() as Seconds + DETECTION >= REST
 }
 
 /// Compares in each second the hosts that the action holds with those that are dead.
