@@ -246,15 +246,28 @@ impl Assignment<'_> {
 
     /// Rule 4: adds how many hosts of the scope are down in all. For one host that is its group.
     pub fn add_total(&self, draft: &mut Headline, own: &Decision, whole: &Decision) {
-        use Standing::{Announced, Stale, Unannounced, Unanswered};
+        use Standing::{Announced, Pending, Stale, Unannounced, Unanswered};
         let (census, number) = (&self.hosts.contract.census, text::number);
         if let IncidentScope::Target(id) = &own.scope {
             let name = &id.group;
             let group = census.find(&IncidentScope::label("group", name));
             if let Some(group) = group.map(|at| &census[at]).filter(|own| own.listed() > 1) {
+                let troubles = self
+                    .hosts
+                    .troubles
+                    .iter()
+                    .take_while(|_| group.count(&[Pending]) > 0);
+                let booting = troubles.filter(|&(host, own)| {
+                    census.standing(host) == Pending
+                        && own.is_out()
+                        && own.history.is_new()
+                        && super::group_of(self.fleet(), host) == &**name
+                });
                 let down = group
                     .count(&[Unannounced, Unanswered, Announced, Stale])
-                    .max(1);
+                    .max(1)
+                    + booting.count() as u32;
+                let down = down.min(group.listed());
                 draft.tally = format!(
                     "now {} of {} down in {name}",
                     number(down),
