@@ -354,7 +354,7 @@ impl Agreement {
                 .iter()
                 .filter(|&member| members[member].is_heard());
             handover.cover(
-                able.collect(),
+                able.chain([self.own]).collect(),
                 self.differences.update(members, self.own, now),
             )
         })
