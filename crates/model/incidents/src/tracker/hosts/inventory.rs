@@ -297,9 +297,10 @@ impl Hosts {
                 .filter(|&(host, past, boot)| {
                     let is_owed =
                         |target| !owed.is_empty() && owed.contains(&Marks::of(target).endpoint);
-                    past == Past::NeverAnswered
-                        && (clock <= boot + ADDRESS_REUSE
-                            || fleet.target(host).is_some_and(is_owed))
+                    let is_fresh = past == Past::NeverAnswered && clock <= boot + ADDRESS_REUSE;
+                    is_fresh
+                        || (past == Past::NeverAnswered || clock < boot)
+                            && fleet.target(host).is_some_and(is_owed)
                 });
         let mut new: Vec<_> = unanswered
             .map(|own| own.0)
