@@ -303,7 +303,9 @@ impl RuleRunner {
         });
         due.retain(|event| !self.is_cut_off || is_about_quorum(event));
         if !self.leads {
-            due = self.backup.take(due, &self.orders, now);
+            due = self
+                .backup
+                .take(due, &self.orders, |id| board.first_heard(id), now);
         }
         let mut dropped = 0;
         for mut event in due {

@@ -64,7 +64,8 @@ pub struct IncidentBoard {
     pub readable_by: OnceLock<Release>,
     current: watch::Sender<Arc<Incidents>>,
     scrapes: AtomicU64,
-    heard: Mutex<HashMap<String, (Headline, Moment)>>,
+    /// Each announcement, with when it was first and last heard.
+    heard: Mutex<HashMap<String, (Headline, [Moment; 2])>>,
     /// The keys of the hosts that other monitors have yet to page for, and when each was heard.
     unannounced: Mutex<HashMap<u64, Moment>>,
     /// Incidents that have ended on other monitors, but not yet here.
@@ -189,7 +190,10 @@ impl IncidentBoard {
             .get(&headline.id)
             .is_some_and(|(known, _)| known.ended.is_some());
         if (!has_ended || headline.ended.is_some()) && heard.len() < MOST_HEARD {
-            heard.insert(headline.id.clone(), (headline, now));
+            let first = heard
+                .get(&headline.id)
+                .map_or(now, |(_, [first, _])| *first);
+            heard.insert(headline.id.clone(), (headline, [first, now]));
         }
     }
 
@@ -223,6 +227,11 @@ impl IncidentBoard {
         self.heard()
             .get(id)
             .is_some_and(|(headline, _)| headline.ended.is_none())
+    }
+
+    /// Returns when another monitor first announced an incident.
+    pub fn first_heard(&self, id: &str) -> Option<Moment> {
+        self.heard().get(id).map(|(_, [first, _])| *first)
     }
 
     /// Notes the record of an incident that has ended on another monitor.
@@ -262,7 +271,7 @@ impl IncidentBoard {
     pub fn peers(&self, now: Moment) -> Vec<Headline> {
         let mut heard = self.heard();
         let is_valid = |at: Moment| u128::from(now.since(at)) < HEARD.as_nanos();
-        heard.retain(|_, (_, at)| is_valid(*at));
+        heard.retain(|_, (_, [_, at])| is_valid(*at));
         self.unannounced().retain(|_, at| is_valid(*at));
         heard
             .values()
@@ -270,7 +279,7 @@ impl IncidentBoard {
             .collect()
     }
 
-    fn heard(&self) -> MutexGuard<'_, HashMap<String, (Headline, Moment)>> {
+    fn heard(&self) -> MutexGuard<'_, HashMap<String, (Headline, [Moment; 2])>> {
         self.heard.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

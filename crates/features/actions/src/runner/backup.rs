@@ -33,12 +33,18 @@ impl Backup {
         &mut self,
         mut due: Vec<ActionEvent>,
         orders: &Orders,
+        first_heard: impl Fn(&str) -> Option<Moment>,
         now: Moment,
     ) -> Vec<ActionEvent> {
         due.retain(|event| event.is_final() || self.is_first_page(event, orders));
         let before = std::mem::take(&mut self.undelivered);
         for message in due.iter().chain(orders.next_waiting()).map(key) {
-            let since = before.get(&message).copied().unwrap_or(now);
+            // Followers can adopt an incident a ping apart, which would cancel their stagger.
+            let heard = || {
+                first_heard(&message.0)
+                    .filter(|&at| message.1 == ActionPhase::Start && now < at + 2 * STAGGER)
+            };
+            let since = before.get(&message).copied().or_else(heard).unwrap_or(now);
             self.undelivered.insert(message, since);
         }
         self.written.retain(|incident, _| {
