@@ -130,7 +130,14 @@ fn repeats(truth: &Truth<'_>, earlier: &Alert<'_>, alert: &Alert<'_>) -> bool {
     let first = truth.at(earlier.written);
     let condition = |own: &Facts| {
         let unlisted = if own.is_disturbed { 0 } else { !own.watched };
-        let hosts = [own.down, own.maybe_down, own.excused, own.known, unlisted];
+        let hosts = [
+            own.down,
+            own.maybe_down,
+            own.excused,
+            own.known,
+            unlisted,
+            own.readdressed & own.maybe_dead,
+        ];
         (
             hosts.map(|set| set & alert.hosts),
             own.stopped.map(|set| set & alert.hosts),

@@ -38,6 +38,8 @@ pub struct Facts {
     pub listed_everywhere: Set,
     /// The hosts that any monitor lists in another group than their own.
     pub moved: Set,
+    /// The live hosts that are at their second address.
+    pub readdressed: Set,
     /// The hosts whose entry has just changed on some monitor.
     pub relisted: Set,
     /// Those of them that have a new name, and did not stay listed at their address.
@@ -202,6 +204,7 @@ fn facts(scenario: &Scenario, now: Seconds, recent: &[State]) -> Facts {
             ALL
         },
         stopped: state.stopped,
+        readdressed: state.readdressed & !state.silent,
         watched,
         listed_anywhere,
         listed_everywhere: listed_anywhere & !disagreed,
