@@ -45,6 +45,8 @@ const REST: u64 = 300_000;
 #[derive(Debug)]
 pub struct FleetHistory {
     now: u64,
+    /// Until then, an earlier release has written the record; 0 once that part is read.
+    upgraded: u64,
     epochs: Epochs,
     /// The periods without a record, in order. The first is the time before the history.
     gaps: Vec<Range<u64>>,
@@ -95,6 +97,7 @@ impl FleetHistory {
         let whole = WholeFleet::of(snapshot);
         let mut history = Self {
             now: now + skew,
+            upgraded: crate::upgrade::time(folder),
             epochs: Epochs::default(),
             gaps: Vec::new(),
             recorded: TimeSet::default(),
@@ -178,6 +181,10 @@ impl FleetHistory {
                         } else {
                             written.unwrap_or(known_until) + skew_before
                         };
+                        // The states that are restated now have older times.
+                        if at + skew >= self.upgraded {
+                            self.upgraded = 0;
+                        }
                         follows_gap = is_first || start < at + skew;
                         if follows_gap {
                             splice.push_gap(start..at + skew);
@@ -242,7 +249,7 @@ impl FleetHistory {
             event.to
         };
         let (mut cause, is_discovered) = (0, event.cause_kind() == CauseKind::Discovered);
-        let lapse = event.lapse();
+        let lapse = event.lapse().filter(|_| event.time >= self.upgraded);
         if lapse.is_some() || matches!(to, Some(State::Dead | State::Zombie)) {
             cause = *self
                 .cause_numbers

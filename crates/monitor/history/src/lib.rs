@@ -25,6 +25,7 @@ mod recorder;
 mod roster;
 mod search;
 mod splice;
+mod upgrade;
 
 use std::{
     collections::HashMap,

@@ -106,6 +106,8 @@ impl History {
         let detector = HangDetector::default();
         let record = detector.observe(move || {
             threads::lower_priority();
+            // The recorder reports a disk that fails.
+            let _ = crate::upgrade::mark(&recorder.folder.path);
             supervisor::block_on(&runtime, recorder.run());
             drop(end);
         });
