@@ -237,6 +237,8 @@ impl StateTimeline {
         let is_down = match self.state {
             Some(State::Dead | State::Zombie) => true,
             Some(State::Up | State::Overloaded) | None => false,
+            // A target is also pending while its shard moves.
+            Some(State::Pending) if self.at > 0 => true,
             Some(_) => self.outage.1.is_some(),
         };
         for gap in new.iter().take_while(|_| is_down) {

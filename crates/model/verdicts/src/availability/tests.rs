@@ -256,3 +256,18 @@ fn unreachable_host_is_down_at_its_removal_once_its_lapses_count() {
     assert_eq!([120_000, 121_000].map(since), [None, Some(121_000)]);
     assert_eq!(timeline.uncounted_since(200_000, &gaps), None);
 }
+
+#[test]
+fn pending_time_is_the_same_across_the_seam_of_two_copies() {
+    let change = |at, from, to| StateChange {
+        at,
+        from: Some(from),
+        to: Some(to),
+        cause: 0,
+    };
+    let (mut timeline, gaps) = (StateTimeline::default(), [0..1_000, 5_000..5_000]);
+    timeline.change(change(4_000, State::Up, State::Pending), &gaps[..1]);
+    timeline.change(change(6_000, State::Pending, State::Dead), &gaps);
+    timeline.end(State::Dead, 7_000, &gaps);
+    assert_eq!(timeline.not_up().length_within(&(0..7_000)), 3_000);
+}
