@@ -251,7 +251,9 @@ impl IncidentBoard {
             let end = own.headline.ended.unwrap_or_default();
             let late = Some(end.saturating_sub(LATE_END.as_millis() as u64));
             if let Some(theirs) = missed.remove(&own.headline.id)
-                && (theirs.headline.ended < late || theirs.withdrawn > own.withdrawn)
+                && (theirs.headline.ended < late
+                    || theirs.withdrawn > own.withdrawn
+                    || theirs.successors.len() > own.successors.len())
             {
                 *own = theirs;
             }
