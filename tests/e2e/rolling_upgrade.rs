@@ -252,7 +252,8 @@ impl<'net> Trial<'net> {
 
     /// Waits until the archive has so many outages, and so many of them are open.
     fn until_archived(&self, all: usize, open: usize) {
-        let sql = "SELECT count(*), count(*) - count(ended) FROM heartprobe.outages";
+        // Only releases after 0.4.0 count the unreachable host as an outage.
+        let sql = "SELECT count(*), count(*) - count(ended) FROM heartprobe.outages WHERE group_name <> 'lost'";
         let expected = format!("{all}|{open}");
         self.until(&format!("the archive has {expected} outages"), || {
             self.fleet.database.read(sql).unwrap() == expected
@@ -287,6 +288,10 @@ fn upgrade_and_rollback_during_an_outage_repeat_and_hide_nothing() {
         trial.until_done(format!("start {kind}="));
     }
     trial.until_archived(5, 5);
+    trial.until("the archive has the unreachable host", || {
+        let sql = "SELECT count(*) FROM heartprobe.outages WHERE group_name = 'lost'";
+        trial.fleet.database.read(sql).unwrap() == "1"
+    });
     trial.assert_commands_work(0);
 
     trial.kill(hosts_of(2), "rack=r2", |trial| {
