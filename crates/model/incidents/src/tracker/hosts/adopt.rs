@@ -158,6 +158,35 @@ impl Assignment<'_> {
         }
     }
 
+    /// Pages at once for the parents that died in an outage which has just paged, but lack the labels
+    /// of its alert. Their hosts have joined it, so rule 3 no longer counts these.
+    pub fn late_parents(&self, hosts: &[TargetIndex]) -> Vec<Decision> {
+        let is_late = |&&host: &&TargetIndex| {
+            self.hosts
+                .waiting
+                .get(host)
+                .is_some_and(|own| own.topic == Topic::DOWN)
+                && self.domains().as_parent(host).is_some()
+                && self
+                    .ledger
+                    .recent(self.verdict_window(host))
+                    .any(|(_, open)| {
+                        let page = open.headline();
+                        Topic::DOWN.matches(page)
+                            && page.pattern == Pattern::Outage
+                            && reported_half(page)
+                            && !self.hosts.has_labels(page, host)
+                            && !self.within(page, &[host]).is_empty()
+                    })
+        };
+        let late: Vec<_> = hosts.iter().filter(is_late).copied().collect();
+        if late.is_empty() {
+            return Vec::new();
+        }
+        let scope = self.scope_of_all(&Topic::DOWN, &late);
+        vec![Decision::new(Rule::SharedCause, &Topic::DOWN, scope, late)]
+    }
+
     /// Takes over the incidents of other monitors.
     pub fn adopt_offers(&mut self) {
         let (clock, before) = (self.ledger.clock, std::mem::take(&mut self.hosts.heard));

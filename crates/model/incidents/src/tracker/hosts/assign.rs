@@ -106,6 +106,7 @@ impl<'a> Assignment<'a> {
             self.advance(&searched, Stage::Searched);
             let decisions = self.await_shared(topic, decisions);
             self.apply(decisions);
+            self.apply(self.late_parents(&searched));
         }
         self.apply(self.unanswered_scopes());
         let (unanswered, next_unanswered) = self.unwatched_emergencies();
