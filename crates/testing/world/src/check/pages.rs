@@ -176,7 +176,9 @@ fn left_behind(truth: &Truth<'_>, alerts: &[Alert<'_>], alert: &Alert<'_>, end: 
     let counted = match alert.hosts.count_ones() {
         1 => alert.hosts,
         _ => truth.always(before(alert.written, DETECTION), |own| {
-            failing(own) & own.watched & own.known & !own.excused & !own.relisted
+            // A host that is down cannot show that its service has stopped.
+            let hidden = if alert.is_about_hosts() { 0 } else { own.down };
+            failing(own) & own.watched & own.known & !own.excused & !own.relisted & !hidden
         }),
     };
     let others = alerts.iter().filter(|other| {
