@@ -203,9 +203,12 @@ fn rapidly_changing_files_delay_nothing() {
     for file in 0..7 {
         files.list(&format!("t/{file}.yml"), &HOSTS[1..2]);
     }
-    let scrape = until_only(&daemon, "the last ones count, each host once", &HOSTS[..2]);
-    let targets = |group| scrape.sum("heartprobe_targets", &[("group", group)]);
-    assert_eq!([targets("test"), targets("found")], [1, 1]);
+    // The host is listed as soon as the first of these files is read.
+    let scrape = daemon.until("the last ones count, each host once", NOTICED, |scrape| {
+        let targets = |group| scrape.sum("heartprobe_targets", &[("group", group)]);
+        HOSTS.map(|host| scrape.state(host)) == [Some(State::Up), Some(State::Up), None]
+            && [targets("test"), targets("found")] == [1, 1]
+    });
     let deaths = [("group", "test"), ("state", "dead")];
     assert_eq!(
         scrape.count("heartprobe_state_changes_total", &deaths),
