@@ -408,9 +408,12 @@ impl Orders {
 
     /// Returns whether any receiver has accepted the start for a subject.
     pub fn is_accepted(&self, subject: &Subject) -> bool {
-        self.all
-            .get(subject)
-            .is_some_and(|own| own.orders.accepted_by != Some(ReceiverId::NOBODY))
+        self.all.get(subject).is_some_and(|own| {
+            !matches!(
+                own.orders.accepted_by,
+                Some(ReceiverId::NOBODY | ReceiverId::DRY_RUN)
+            )
+        })
     }
 
     /// Keeps a new order from the other monitors until its first attempt has ended.

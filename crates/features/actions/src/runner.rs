@@ -122,7 +122,7 @@ impl RuleRunner {
             let repeats_ends = self.refreshes_alerts();
             // What a dry run has logged is still owed after a restart without it.
             let receiver = if self.rule.dry_run {
-                crate::shared_orders::ReceiverId::DRY_RUN
+                ReceiverId::DRY_RUN
             } else {
                 webhook.receiver()
             };
@@ -341,11 +341,15 @@ impl RuleRunner {
     }
 
     fn share(&mut self, now: Moment) {
-        self.journal.push(&mut self.orders, self.is_retired, now);
+        // A new rule may have the name of a retired one. Followers would take a page that was only
+        // logged for delivered.
+        let is_private =
+            self.is_retired || self.rule.dry_run && self.rule.trigger != Trigger::Verdicts;
+        self.journal.push(&mut self.orders, is_private, now);
     }
 
     /// Returns the orders as they are kept over a restart, if they have changed since the last call.
-    pub fn save(&mut self) -> Option<Vec<crate::shared_orders::TargetOrders>> {
+    pub fn save(&mut self) -> Option<Vec<TargetOrders>> {
         self.journal.save(&self.rule, &self.orders, self.is_retired)
     }
 

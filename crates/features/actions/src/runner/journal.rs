@@ -67,10 +67,10 @@ impl Journal {
         self.shared.is_final(&event.rule, event.subject())
     }
 
-    /// Publishes the orders that have changed. Those of a retired rule stay private, because a new rule may have its name.
-    pub fn push(&mut self, orders: &mut Orders, is_retired: bool, now: Moment) {
+    /// Publishes the orders that have changed. Private ones are only saved.
+    pub fn push(&mut self, orders: &mut Orders, is_private: bool, now: Moment) {
         for orders in orders.take_changes() {
-            self.is_dirty |= is_retired || self.shared.record(orders, now);
+            self.is_dirty |= is_private || self.shared.record(orders, now);
         }
     }
 

@@ -371,3 +371,31 @@ fn follower_pages_once_for_an_incident_that_the_leader_lacks() {
         }
     }
 }
+
+#[test]
+fn follower_sends_what_the_leader_only_logs() {
+    let mut leader = Leader::new(pagerduty("key"));
+    let dry = ActionRule {
+        dry_run: true,
+        ..Arc::unwrap_or_clone(rule(pagerduty("key"), &["http://a/"]))
+    };
+    leader.runner.follow(dry.into(), leader.now);
+    leader.show([sized("a", 20)]);
+    let mut follower = leader.follower();
+    let mut exchange = |leader: &mut Leader, is_over| {
+        if is_over {
+            leader.end("a");
+            follower.end("a");
+        }
+        let second = |_| {
+            leader.run(1, Ok(()));
+            follower.hear(leader);
+            let sent = follower.run(1, Ok(()));
+            leader.hear(&follower);
+            sent
+        };
+        (0..60).flat_map(second).collect::<Vec<_>>()
+    };
+    assert_eq!(exchange(&mut leader, false), ["start 20"]);
+    assert_eq!(exchange(&mut leader, true), ["end 0"]);
+}
