@@ -184,7 +184,7 @@ fn reload_of_a_large_fleet_affects_only_what_changes() {
     };
     let in_crowd = |state| [("group", "crowd"), ("state", state)];
     let daemon = Daemon::run(&net.monitor, &config("50ms", "198.18.64.0/18"));
-    // A reload is planned at a low priority.
+    // A reload is read at a low priority.
     let within = Duration::from_secs(30);
     daemon.until("all of the crowd is dead", within, |scrape| {
         scrape.count("heartprobe_targets", &in_crowd("dead")) == Some(CROWD)

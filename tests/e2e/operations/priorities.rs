@@ -18,6 +18,7 @@ actions: [{name: pager, trigger: incidents, webhook: {url: 'http://127.0.0.1:908
 const PINGS: &[&str] = &["prober", "publisher"];
 /// Scrapes and webhooks inherit the priority of Tokio's workers.
 const PAGES: &[&str] = &[
+    "planner",
     "incidents",
     "incident-store",
     "known-dead",
@@ -25,7 +26,7 @@ const PAGES: &[&str] = &[
     "cluster",
     "tokio-rt-worker",
 ];
-const BACKGROUND: &[&str] = &["history", "latency", "planner"];
+const BACKGROUND: &[&str] = &["history", "latency"];
 
 /// Returns the name and the nice value of each thread.
 fn niceness(daemon: &Daemon<'_>) -> BTreeSet<(String, i32)> {

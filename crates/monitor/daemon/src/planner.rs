@@ -64,7 +64,7 @@ impl Planner {
 }
 
 fn run(tasks: &mpsc::Receiver<PlanTask>, ready: &UnboundedSender<PlanResult>) {
-    threads::lower_priority();
+    threads::yield_to_probers();
     let mut trimmed = Instant::now();
     loop {
         if trimmed.elapsed() >= TRIM_INTERVAL {

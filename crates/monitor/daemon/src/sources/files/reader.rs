@@ -63,7 +63,7 @@ pub(super) struct FileState {
 
 impl Reader {
     pub(super) fn run(mut self) {
-        threads::lower_priority();
+        threads::yield_to_probers();
         let watch = FileWatch::new();
         if let Err(error) = &watch {
             tracing::warn!(
