@@ -119,7 +119,7 @@ impl Fleet {
         let groups = self.digest(|number, target| {
             let key = self.key_of(target);
             is_own[number.get()] = share.has(key);
-            let by_group = share.by_group.get(&self.group_of(target).name);
+            let by_group = share.of_group(&self.group_of(target).name);
             extra.extend(
                 by_group
                     .is_some_and(|by| by.has(share.member, key))

@@ -4,7 +4,11 @@
 //! scores, and when one joins or leaves, only its own shard moves. A monitor with weight n draws n scores, of which the highest
 //! counts.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    ops::Bound::{Included, Unbounded},
+    sync::Arc,
+};
 
 use crate::mix;
 
@@ -52,6 +56,12 @@ impl Assignment {
     }
 }
 
+/// Returns the key in [`TargetShare::by_group`] that stands for all groups whose names sort after
+/// this one.
+pub fn groups_after(group: &str) -> Arc<str> {
+    format!("{group}\0").into()
+}
+
 /// The targets that one monitor observes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TargetShare {
@@ -61,7 +71,7 @@ pub struct TargetShare {
     /// while targets move, or while monitors disagree on the membership.
     pub by: Vec<Assignment>,
     /// For each group that some monitors list differently, a further assignment among the others.
-    /// Peers do not know these.
+    /// Peers do not know these. See also [`groups_after`].
     pub by_group: BTreeMap<Arc<str>, Assignment>,
 }
 
@@ -73,6 +83,13 @@ impl TargetShare {
             by,
             by_group: BTreeMap::new(),
         }
+    }
+
+    /// Returns the further assignment of a group.
+    pub fn of_group(&self, group: &str) -> Option<&Assignment> {
+        let mut earlier = (self.by_group).range::<str, _>((Unbounded, Included(group)));
+        let (key, assignment) = earlier.next_back()?;
+        (**key == *group || key.ends_with('\0')).then_some(assignment)
     }
 
     /// Returns whether the target with this key is in it.

@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, fmt::Write as _, sync::Arc};
 
-use heartprobe_fleet::GroupDigest;
+use heartprobe_fleet::{GroupDigest, shares};
 
 /// The most that a digest takes in a message, bytes.
 const MOST_BYTES: usize = 60_000;
@@ -47,6 +47,14 @@ impl FleetDigest {
     /// Returns how many targets a group has.
     pub fn targets(&self, group: &str) -> u32 {
         self.0.get(group).map_or(0, |own| own.targets)
+    }
+
+    /// Returns the key of a group in a shard. The empty name stands for the groups that did not fit.
+    pub fn shard_key(&self, group: Arc<str>) -> Arc<str> {
+        match self.0.last_key_value() {
+            Some((last, _)) if group.is_empty() => shares::groups_after(last),
+            _ => group,
+        }
     }
 
     /// Returns the groups that another monitor lists differently.

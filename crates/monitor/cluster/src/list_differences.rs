@@ -53,12 +53,8 @@ impl ListDifferences {
             std::mem::take(&mut self.since),
             members.iter().filter(|member| member.is_heard()).count(),
         );
-        let size = |group: &str| {
-            members[own]
-                .fleet
-                .as_ref()
-                .map_or(0, |fleet| fleet.targets(group))
-        };
+        let fleet = members[own].fleet.clone().unwrap_or_default();
+        let size = |group: &str| fleet.targets(group);
         let mut groups: Vec<_> = by_group(members, own)
             .into_iter()
             .filter(|(group, _)| size(group) > 0)
@@ -74,6 +70,7 @@ impl ListDifferences {
             } else {
                 is_majority.then_some(LARGE_DELAY)
             };
+            let group = fleet.shard_key(group);
             for key in peers.into_iter().map(|peer| (group.clone(), peer)) {
                 let since = before.get(&key).copied().unwrap_or(now);
                 if delay.is_some_and(|delay| now >= since + delay) {
@@ -117,4 +114,34 @@ fn large_group_moves_late_and_only_to_a_majority() {
     assert_eq!(covered(100, 2, 3), [0, 1]);
     assert_eq!(covered(50_000, 0, 120), [2]);
     assert!(covered(50_000, 0, 119).is_empty() && covered(50_000, 2, 120).is_empty());
+}
+
+#[test]
+fn groups_that_do_not_fit_into_the_digest_move_together() {
+    use heartprobe_fleet::{
+        GroupDigest,
+        shares::{Assignment, TargetShare},
+    };
+
+    let names: Vec<_> = (0..4_000).map(|group| format!("rack-{group:04}")).collect();
+    let members = [1, 2].map(|last_sum| {
+        let groups = names.iter().map(|name| {
+            let sum = if name == "rack-3999" { last_sum } else { 0 };
+            (&**name, GroupDigest { targets: 1, sum })
+        });
+        MemberStatus {
+            stream: super::members::VoteStream::Heard,
+            fleet: Some(super::fleet_digest::FleetDigest::new(groups).into()),
+            ..MemberStatus::default()
+        }
+    });
+    let mut differences = ListDifferences::default();
+    differences.update(&members, 0, Moment(0));
+    let mut share = TargetShare::new(0, Vec::new());
+    for group in differences.update(&members, 0, Moment(0) + SMALL_DELAY) {
+        let (observers, members) = (1, [0].into());
+        (share.by_group).insert(group.0, Assignment { observers, members });
+    }
+    let moves = ["rack-0000", "rack-3999"].map(|group| share.of_group(group).is_some());
+    assert_eq!(moves, [false, true]);
 }
