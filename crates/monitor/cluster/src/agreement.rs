@@ -50,6 +50,8 @@ pub struct Agreement {
     opinions: ByNumber<HeldState>,
     /// Those that were dead when this monitor began to observe them, or down when it was stopped, and have not answered since.
     inherited: HashSet<u32>,
+    /// Those that have recovered while lists differ. Peers do not take silence for a recovery then.
+    recovered: HashSet<u32>,
     isolation: Isolation,
     differences: ListDifferences,
     /// What is to be told.
@@ -77,6 +79,7 @@ impl Agreement {
             numbers: Vec::new(),
             opinions: ByNumber::default(),
             inherited: HashSet::new(),
+            recovered: HashSet::new(),
             isolation: Isolation::default(),
             differences: ListDifferences::default(),
             news: Vec::new(),
@@ -131,6 +134,7 @@ impl Agreement {
                 continue;
             }
             self.inherited.remove(&number);
+            self.recovered.remove(&number);
             self.isolation.forget(number);
             if old == NOBODY {
                 self.opinions[number] = HeldState::default();
@@ -188,6 +192,10 @@ impl Agreement {
             return;
         }
         self.inherited.remove(&number);
+        let was_down = matches!(self.opinions[number].state, State::Dead | State::Zombie);
+        if was_down && self.share.is_some() && self.votes.has_other_lists() {
+            self.recovered.insert(number);
+        }
         self.opinions[number] = held;
         self.vote(key);
     }
@@ -245,7 +253,10 @@ impl Agreement {
             .keys
             .numbers()
             .filter(|&number| self.opinions[number].state != State::Up);
+        let is_over = !self.votes.has_other_lists();
+        let recovered: Vec<_> = self.recovered.extract_if(|_| is_over).collect();
         let mut keys: Vec<_> = own
+            .chain(recovered)
             .filter_map(|number| self.key(number))
             .chain(self.votes.subjects())
             .collect();
@@ -448,9 +459,10 @@ impl Agreement {
             Some(number) => {
                 let mut vote = self.own_vote(number);
                 // The flag has `up` sent, where the others would not take silence for a vote.
-
                 vote.is_alive |= vote.state == State::Up
-                    && (!self.observes(subject) || self.votes.doubts(subject));
+                    && (!self.observes(subject)
+                        || self.votes.doubts(subject)
+                        || self.recovered.contains(&number));
                 Some(vote)
             }
             // It is not among this monitor's targets; silence would mean that it is up.

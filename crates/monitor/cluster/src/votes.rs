@@ -158,7 +158,7 @@ impl Votes {
     }
 
     /// Returns whether any monitor's lists differ from this one's.
-    fn has_other_lists(&self) -> bool {
+    pub fn has_other_lists(&self) -> bool {
         self.differing != MemberSet::default()
     }
 

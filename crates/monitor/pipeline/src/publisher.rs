@@ -10,6 +10,7 @@ mod maintenance;
 mod number;
 mod shared;
 mod shared_cause;
+mod unconfirmed;
 
 use std::{
     collections::HashMap,

@@ -3,11 +3,7 @@
 //!
 //! They are updated in short slices while the publisher is idle, so this monitor's own verdicts never wait for them.
 
-use std::{
-    collections::{HashMap, VecDeque},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use heartprobe_cluster::votes::{Changed, STAND_IN};
 use heartprobe_fleet::Fleet;
@@ -23,13 +19,10 @@ use heartprobe_verdicts::{
 };
 use probe_common::index::TargetIndex;
 
-use super::{Publisher, TargetOrService};
+use super::{Publisher, TargetOrService, unconfirmed::Unconfirmed};
 
 /// How long an update runs before the publisher checks for messages again.
 const TIME_SLICE: Duration = Duration::from_millis(1);
-
-/// The time in which a monitor that lists a target takes it over from observers that may not.
-const CONFIRM_TIME: Duration = Duration::from_secs(10);
 
 /// If more updates are queued, the whole fleet is updated instead.
 const MOST_WAITING: usize = 1 << 20;
@@ -44,8 +37,7 @@ pub(super) struct SharedVerdicts {
     /// When the whole fleet is updated again, because the votes of a lost monitor expire.
     again: Option<Moment>,
     damping: FlapDamping<u64>,
-    /// The keys that only silence would bring up, and until when it does not.
-    unconfirmed: HashMap<u64, Moment>,
+    unconfirmed: Unconfirmed,
 }
 
 impl SharedVerdicts {
@@ -154,12 +146,8 @@ impl Publisher {
         for key in self.shared.damping.settle(now, |_| true) {
             shared.flapping.set(key, false);
         }
-        let unconfirmed = &mut self.shared.unconfirmed;
-        let expired = unconfirmed.iter().filter(|&(_, &until)| now >= until);
-        let expired: Vec<_> = expired.map(|(&key, _)| key).collect();
-        unconfirmed.retain(|_, until| now < *until + CONFIRM_TIME);
-        unconfirmed.shrink_to_fit();
-        self.shared.add(expired);
+        let due = self.shared.unconfirmed.due(now);
+        self.shared.add(due);
         if self.shared.again.take_if(|at| now >= *at).is_some() {
             self.shared.add_all();
         }
@@ -232,11 +220,11 @@ impl Publisher {
             if state == State::Up
                 && !before.state().is_up()
                 && cluster.is_only_presumed(key, now)
-                && now < *unconfirmed.entry(key).or_insert(now + CONFIRM_TIME)
+                && unconfirmed.keeps(key, before.state(), now)
             {
                 return None;
             }
-            unconfirmed.remove(&key);
+            unconfirmed.forget(key);
             Verdict::new(state, &cause, now)
         };
         (verdict.state() != before.state()).then_some((before, verdict))
