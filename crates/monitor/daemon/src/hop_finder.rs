@@ -11,7 +11,7 @@ use std::{
 
 use anyhow::Context;
 use heartprobe_config::EngineChoice;
-use heartprobe_fleet::{Fleet, Target, TargetId};
+use heartprobe_fleet::{Fleet, Target};
 use heartprobe_kernel::HopMap;
 use heartprobe_live::ranking::sort_by_rank;
 use heartprobe_live::{events::Event, snapshot::Live};
@@ -231,14 +231,12 @@ impl HopThread {
                 Err(TryRecvError::Empty | TryRecvError::Closed) => return neighbours,
             };
             if event.from != event.to && matches!(event.to, Some(State::Critical | State::Dead)) {
-                neighbours.extend(self.neighbour_of(event.subject.target()));
+                neighbours.extend(event.address.and_then(|at| self.neighbour_of(at)));
             }
         }
     }
 
-    fn neighbour_of(&self, target: &TargetId) -> Option<(InterfaceIndex, IpAddr)> {
-        let fleet = self.live.fleet.load();
-        let address = fleet.target(fleet.find(target)?)?.address?.ip();
+    fn neighbour_of(&self, address: IpAddr) -> Option<(InterfaceIndex, IpAddr)> {
         let routes = &self.network.routes;
         let path = routes.path(routes.path_to(address)?);
         Some((path.interface, path.gateway.unwrap_or(address)))

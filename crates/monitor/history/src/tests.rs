@@ -71,6 +71,7 @@ fn publish(live: &Live, target: u32, [from, to]: [Option<State>; 2]) {
         cause: Cause::Missed(3),
         is_flapping: false,
         is_restated: false,
+        address: None,
     });
 }
 

@@ -8,6 +8,7 @@
 use std::{
     collections::VecDeque,
     fmt,
+    net::IpAddr,
     sync::{
         Arc, Mutex, OnceLock, PoisonError,
         atomic::{AtomicU64, Ordering},
@@ -34,6 +35,8 @@ pub struct Event {
     pub time: u64,
     /// The target or service.
     pub subject: Subject,
+    /// The target's address, if it has one.
+    pub address: Option<IpAddr>,
     /// The labels of the target's group, and the target's own labels.
     pub labels: [LabelSet; 2],
     /// The previous state, or `None` for a new target. It equals `to` if only the cause has changed.

@@ -140,6 +140,7 @@ mod tests {
                     cause: Cause::Answers,
                     is_flapping: false,
                     is_restated: false,
+                    address: None,
                 });
             }
         };

@@ -431,6 +431,7 @@ impl Publisher {
             at,
             time: at.0.wrapping_add(self.offset),
             subject: number.subject(fleet)?,
+            address: target.address.map(|at| at.ip()),
             labels: [fleet.group_of(target).labels.clone(), own_labels],
             from,
             to,

@@ -101,6 +101,7 @@ fn publish(live: &Live, window: &MaintenanceWindow, text: &str) {
         cause: Cause::Maintenance(text.into()),
         is_flapping: false,
         is_restated: false,
+        address: None,
     };
     if let Some(shared) = live.shared.get() {
         shared.events.publish(event.clone());

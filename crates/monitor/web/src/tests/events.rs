@@ -22,6 +22,7 @@ fn publish(live: &Live, target: &str, from: verdict::State, to: verdict::State) 
         cause: Cause::Missed(3),
         is_flapping: false,
         is_restated: false,
+        address: None,
     });
     live.events.sequence()
 }
