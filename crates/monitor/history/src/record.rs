@@ -162,17 +162,23 @@ impl Record {
     /// # Errors
     /// If serialisation fails, which no known record causes.
     pub fn encode(&self) -> io::Result<Vec<u8>> {
-        frame(&postcard::to_allocvec(self).map_err(|error| io::Error::other(error.to_string()))?)
+        // Growing a buffer byte by byte would take most of the time of a mass outage.
+        let record = postcard::to_extend(self, Vec::with_capacity(128));
+        frame(&record.map_err(|error| io::Error::other(error.to_string()))?)
     }
 }
 
 /// Returns bytes with their checksum, ended by the only zero byte.
 pub(super) fn frame(record: &[u8]) -> io::Result<Vec<u8>> {
-    let framed = postcard::to_allocvec_cobs(&RecordFrame {
-        checksum: crc32fast::hash(record),
-        record,
-    });
-    framed.map_err(|error| io::Error::other(error.to_string()))
+    // COBS adds a byte for every 254. The rest is for the checksum, the length and the delimiter.
+    let mut framed = vec![0; record.len() + record.len() / 254 + 20];
+    let checksum = crc32fast::hash(record);
+    let written = postcard::to_slice_cobs(&RecordFrame { checksum, record }, &mut framed);
+    let length = written
+        .map_err(|error| io::Error::other(error.to_string()))?
+        .len();
+    framed.truncate(length);
+    Ok(framed)
 }
 
 /// Returns the bytes of a [`frame`], unless it is damaged.

@@ -357,7 +357,7 @@ impl Recorder {
                 states.extend(self.recovered(&unwell, lost));
             }
         }
-        states.sort_by_key(|event| event.time);
+        states.sort_by_cached_key(|event| event.time);
         // Changes during the gap become listed events. They reuse the ids of the missed events, of which there were at least as many.
         let newest = self.live.whole_events().sequence();
         // With shards, a start gives the verdicts of the last run new timestamps.
