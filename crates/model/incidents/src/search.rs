@@ -72,7 +72,7 @@ pub fn search(domains: &Domains, question: &Question<'_>) -> (Vec<Finding>, Vec<
             findings.extend(search.take(part));
         }
     }
-    (findings, search.bad.into_keys().collect())
+    (findings, search.bad_hosts().collect())
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -93,8 +93,8 @@ impl Candidate {
 struct Search<'a> {
     domains: &'a Domains,
     question: &'a Question<'a>,
-    /// The bad hosts that are left, with their domains.
-    bad: BTreeMap<TargetIndex, &'a [Domain]>,
+    /// The bad hosts that are left, in ascending order, with their domains.
+    bad: Vec<(TargetIndex, &'a [Domain])>,
     /// By domain: its bad hosts, and all its hosts, without the explained ones.
     counts: Vec<[u32; 2]>,
     /// The domains that had a bad host at the start.
@@ -120,10 +120,13 @@ pub(crate) fn likelihood(k: u32, n: u32) -> f64 {
 impl<'a> Search<'a> {
     fn new(domains: &'a Domains, question: &'a Question<'a>) -> Self {
         let bad = question.bad.iter().map(|&host| (host, domains.of(host)));
+        let mut bad: Vec<_> = bad.collect();
+        bad.sort_unstable_by_key(|own| own.0);
+        bad.dedup_by_key(|own| own.0);
         let mut search = Self {
             domains,
             question,
-            bad: bad.collect(),
+            bad,
             counts: domains.all.iter().map(|domain| [0, domain.size]).collect(),
             candidates: Vec::new(),
             hosts: domains.hosts,
@@ -131,8 +134,8 @@ impl<'a> Search<'a> {
             explained: Vec::new(),
             explained_pairs: HashMap::new(),
         };
-        for &domain in search.bad.values().copied().flatten() {
-            search.counts[domain][0] += 1;
+        for (domain, hosts) in search.count(&search.bad_in(|_| true)) {
+            search.counts[domain][0] = hosts;
         }
         search.exclude_explained();
         let is_candidate = |&domain: &Domain| {
@@ -141,9 +144,8 @@ impl<'a> Search<'a> {
                 info.scope,
                 IncidentScope::Labels(_) | IncidentScope::Network(_)
             );
-            let is_down = |parent: TargetIndex| {
-                search.bad.contains_key(&parent) || search.is_explained(parent)
-            };
+            let is_down =
+                |parent: TargetIndex| search.is_bad(parent) || search.is_explained(parent);
             (is_plain || !question.is_plain) && info.parent.is_none_or(is_down)
         };
         let with_bad = (0..domains.all.len()).filter(|&domain| search.counts[domain][0] > 0);
@@ -151,23 +153,35 @@ impl<'a> Search<'a> {
         search
     }
 
+    fn bad_hosts(&self) -> impl Iterator<Item = TargetIndex> {
+        self.bad.iter().map(|own| own.0)
+    }
+
+    /// Returns the domains of each bad host whose domains are `wanted`.
+    fn bad_in(&self, wanted: impl Fn(&[Domain]) -> bool) -> Vec<&'a [Domain]> {
+        let domains = self.bad.iter().map(|own| own.1);
+        domains.filter(|own| wanted(own)).collect()
+    }
+
+    fn is_bad(&self, host: TargetIndex) -> bool {
+        self.bad.binary_search_by_key(&host, |own| own.0).is_ok()
+    }
+
     fn is_explained(&self, host: TargetIndex) -> bool {
         self.is_explained[host.get() / 64] >> (host.0 % 64) & 1 == 1
     }
 
-    /// Removes the explained hosts of the question from the counts. They can be a whole site, for
-    /// which [`Self::explain`] would be slow.
+    /// Removes the explained hosts of the question from the counts, unless they are bad.
     fn exclude_explained(&mut self) {
-        self.explained.reserve(self.question.explained.len());
-        for &host in self.question.explained {
-            if !self.bad.contains_key(&host) && self.mark_explained(host) {
-                self.explained.push(self.domains.of(host));
+        // Marking the bad hosts meanwhile spares a lookup for each explained one.
+        let flip = |search: &mut Self| {
+            for &(host, _) in &search.bad {
+                search.is_explained[host.get() / 64] ^= 1 << (host.0 % 64);
             }
-        }
-        self.hosts -= self.explained.len() as u32;
-        for (domain, hosts) in self.count(&self.explained) {
-            self.counts[domain][1] -= hosts;
-        }
+        };
+        flip(self);
+        self.explain(self.question.explained);
+        flip(self);
     }
 
     /// Returns whether the host was unexplained before.
@@ -196,24 +210,21 @@ impl<'a> Search<'a> {
             .collect()
     }
 
-    /// Removes a host from all counts.
-    fn explain(&mut self, host: TargetIndex) {
-        if !self.mark_explained(host) {
-            return;
-        }
-        let was_bad = self.bad.remove(&host).is_some();
-        self.hosts -= 1;
-        self.explained.push(self.domains.of(host));
-        for &domain in self.domains.of(host) {
-            let [bad, size] = &mut self.counts[domain];
-            *bad -= u32::from(was_bad);
-            *size -= 1;
-            if let Some(sizes) = self.explained_pairs.get_mut(&domain) {
-                for &other in self.domains.of(host) {
-                    *sizes.entry(other).or_default() += 1;
-                }
+    /// Removes hosts from the sizes of their domains. Returns how many each domain has lost.
+    fn explain(&mut self, hosts: &[TargetIndex]) -> Vec<(Domain, u32)> {
+        let before = self.explained.len();
+        for &host in hosts {
+            if self.mark_explained(host) {
+                self.explained.push(self.domains.of(host));
             }
         }
+        self.hosts -= (self.explained.len() - before) as u32;
+        let lost = self.count(&self.explained[before..]);
+        for &(domain, hosts) in &lost {
+            self.counts[domain][1] -= hosts;
+            self.explained_pairs.remove(&domain);
+        }
+        lost
     }
 
     fn penalty(&self) -> f64 {
@@ -330,13 +341,8 @@ impl<'a> Search<'a> {
             self.domains.overlaps(anchor),
             &self.explained_pairs[&anchor],
         );
-        let anchored = self
-            .bad
-            .values()
-            .copied()
-            .filter(|own| own.contains(&anchor));
         let others = self
-            .count(&anchored.collect::<Vec<_>>())
+            .count(&self.bad_in(|own| own.contains(&anchor)))
             .into_iter()
             .filter(|&(other, _)| other != anchor && self.is_label(other));
         others
@@ -353,7 +359,7 @@ impl<'a> Search<'a> {
         let is_bad = |&&domain: &&Domain| {
             self.domains.all[domain]
                 .parent
-                .is_some_and(|parent| self.bad.contains_key(&parent))
+                .is_some_and(|parent| self.is_bad(parent))
         };
         let &domain = self
             .candidates
@@ -372,12 +378,7 @@ impl<'a> Search<'a> {
     /// Returns the few domains that are down as a whole and explain a candidate's hosts better than it does; otherwise the
     /// candidate. The greedy choice alone would blame a row for three of its five racks.
     fn split(&self, whole: Candidate) -> Vec<Candidate> {
-        let mut left: Vec<_> = self
-            .bad
-            .values()
-            .copied()
-            .filter(|own| whole.contains(own))
-            .collect();
+        let mut left = self.bad_in(|own| whole.contains(own));
         let mut parts: Vec<Candidate> = Vec::new();
         while whole.bad < whole.size && parts.len() < MOST_PARTS {
             let mut inside = self.count(&left);
@@ -421,7 +422,7 @@ impl<'a> Search<'a> {
     /// Removes the bad hosts of a candidate, their bad parents, and the bad hosts behind those.
     fn take(&mut self, candidate: Candidate) -> Option<Finding> {
         let inside = self.bad.iter().filter(|(_, own)| candidate.contains(own));
-        let mut hosts: BTreeSet<_> = inside.map(|(&host, _)| host).collect();
+        let mut hosts: Vec<_> = inside.map(|own| own.0).collect();
         let (others, other_bad) = (
             self.hosts.saturating_sub(candidate.size),
             self.bad.len() - hosts.len(),
@@ -440,21 +441,30 @@ impl<'a> Search<'a> {
         });
         let is_cause = |parent: &TargetIndex| {
             !self.question.is_plain
-                && self.bad.contains_key(parent)
+                && self.is_bad(*parent)
                 && self.domains.serves_mostly(*parent, hosts.len())
         };
         let causes: BTreeSet<_> = above.into_keys().filter(is_cause).collect();
         if !causes.is_empty() {
-            let is_behind = |host: &&TargetIndex| {
+            let is_behind = |host: &TargetIndex| {
                 self.domains
-                    .ancestors(**host)
+                    .ancestors(*host)
                     .any(|parent| causes.contains(&parent))
             };
-            hosts.extend(self.bad.keys().filter(is_behind).chain(&causes));
+            hosts.extend(
+                self.bad_hosts()
+                    .filter(is_behind)
+                    .chain(causes.iter().copied()),
+            );
+            hosts.sort_unstable();
+            hosts.dedup();
         }
-        for &host in &hosts {
-            self.explain(host);
+        for (domain, lost) in self.explain(&hosts) {
+            self.counts[domain][0] -= lost;
         }
+        let mut taken = hosts.iter().peekable();
+        self.bad
+            .retain(|(host, _)| taken.next_if_eq(&host).is_none());
         let [first, second] = candidate
             .domains
             .map(|domain| &self.domains.all[domain].scope);
@@ -466,9 +476,9 @@ impl<'a> Search<'a> {
             }
             _ => first.clone(),
         };
-        (!hosts.is_empty()).then(|| Finding {
+        (!hosts.is_empty()).then_some(Finding {
             scope,
-            hosts: hosts.into_iter().collect(),
+            hosts,
             size: candidate.size,
             elsewhere: [other_bad as u32, others],
         })
