@@ -46,6 +46,7 @@ const IDLE_FACTOR: u32 = 19;
 /// How often the tracker reads all hosts that are not well, whatever has changed. A verdict that changes twice during a step could
 /// otherwise stay misread.
 const FULL_READ_INTERVAL: Duration = Duration::from_secs(10);
+const LARGE_FLEET_FULL_READ_INTERVAL: Duration = Duration::from_mins(1);
 
 /// How long a stop waits for the last step. Without that step, the next run continues with incidents that are a few seconds older.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -181,7 +182,12 @@ impl IncidentDriver {
             time,
             self.started.elapsed(),
         );
-        if self.last_full_read.elapsed() >= FULL_READ_INTERVAL {
+        let interval = if view.fleet().is_large() {
+            LARGE_FLEET_FULL_READ_INTERVAL
+        } else {
+            FULL_READ_INTERVAL
+        };
+        if self.last_full_read.elapsed() >= interval {
             (self.finder, self.last_full_read) = (ChangeFinder::default(), Instant::now());
         }
         if role == Role::Unable {
