@@ -1,6 +1,6 @@
 //! The names of targets and services outside the prober. Numbers never leave the process, because a reload may reuse them.
 
-use std::{fmt, net::IpAddr, sync::Arc};
+use std::{fmt, sync::Arc};
 
 use probe_common::siphash::identity;
 use serde::{Deserialize, Deserializer, Serialize};
@@ -36,23 +36,8 @@ impl TargetId {
     }
 }
 
-/// Each new fleet needs the keys of all its targets, and `Display` would take most of that time.
-fn key(group: &str, target: Label<'_>) -> u64 {
-    let mut text = String::with_capacity(group.len() + 64);
-    text.push_str(group);
-    text.push('\0');
-    match target {
-        Label::Written(name) => text.push_str(name),
-        Label::Ip(IpAddr::V4(ip)) => {
-            for octet in ip.octets() {
-                text.push_str(itoa::Buffer::new().format(octet));
-                text.push('.');
-            }
-            text.pop();
-        }
-        Label::Ip(_) | Label::Socket(_) => text.push_str(&target.to_string()),
-    }
-    identity(&text)
+pub(crate) fn key(group: &str, target: Label<'_>) -> u64 {
+    target.with_text(|target| identity(&[group, target].join("\0")))
 }
 
 /// Reads a text. Serde supports [`Arc`] only with a feature that nothing else needs.
@@ -77,7 +62,7 @@ impl Fleet {
     pub fn id_of(&self, target: &Target) -> TargetId {
         TargetId {
             group: self.group_of(target).name.clone(),
-            target: target.label().to_string().into(),
+            target: target.label().with_text(|text| text.into()),
         }
     }
 

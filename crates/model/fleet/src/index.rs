@@ -92,7 +92,10 @@ impl Fleet {
     pub fn find(&self, id: &TargetId) -> Option<TargetIndex> {
         let has_id = |&index: &TargetIndex| {
             let target = self.target(index);
-            target.is_some_and(|target| self.id_of(target) == *id)
+            target.is_some_and(|target| {
+                self.group_of(target).name == id.group
+                    && target.label().with_text(|text| *text == *id.target)
+            })
         };
         self.alike(id.key()).find(has_id)
     }

@@ -132,11 +132,7 @@ pub struct MinUp {
 impl Group {
     /// Returns the key that stands for a whole group among the keys of targets.
     pub fn key(name: &str) -> u64 {
-        TargetId {
-            group: name.into(),
-            target: "".into(),
-        }
-        .key()
+        id::key(name, Label::Written(""))
     }
 
     /// Returns a group without labels.

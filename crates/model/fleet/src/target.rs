@@ -161,11 +161,36 @@ pub enum Label<'a> {
     Socket(TargetAddress),
 }
 
+impl Label<'_> {
+    /// Passes its text to `read`. For IPv4 that is several times faster than the standard library's
+    /// `Display`, which would take most of the time of a large scrape or save.
+    #[inline]
+    pub fn with_text<T>(self, read: impl FnOnce(&str) -> T) -> T {
+        match self {
+            Self::Written(name) => read(name),
+            Self::Ip(IpAddr::V4(ip)) => {
+                let (mut text, mut end) = ([b'.'; 16], 0);
+                for octet in ip.octets() {
+                    let digits = [octet / 100, octet / 10 % 10, octet % 10];
+                    for digit in &digits[usize::from(octet < 100) + usize::from(octet < 10)..] {
+                        text[end] = b'0' + digit;
+                        end += 1;
+                    }
+                    end += 1;
+                }
+                read(str::from_utf8(&text[..end - 1]).unwrap_or_default())
+            }
+            Self::Ip(ip) => read(&ip.to_string()),
+            Self::Socket(at) => read(&at.to_string()),
+        }
+    }
+}
+
 impl fmt::Display for Label<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Written(name) => name.fmt(f),
-            Self::Ip(ip) => ip.fmt(f),
+            Self::Ip(_) => self.with_text(|text| f.pad(text)),
             Self::Socket(at) => at.fmt(f),
         }
     }
@@ -174,6 +199,15 @@ impl fmt::Display for Label<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn label_of_an_address_is_its_usual_text() {
+        for octet in 0..=u8::MAX {
+            for ip in [[octet; 4], [10, 0, octet, 99]].map(IpAddr::from) {
+                assert_eq!(Label::Ip(ip).to_string(), ip.to_string());
+            }
+        }
+    }
 
     #[test]
     fn target_has_label_and_address() {

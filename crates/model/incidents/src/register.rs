@@ -8,7 +8,7 @@ mod journal;
 use std::{sync::Arc, time::Duration};
 
 use foldhash::HashSet;
-use heartprobe_fleet::{Fleet, Target};
+use heartprobe_fleet::{Fleet, Label, Target};
 use probe_common::{index::TargetIndex, siphash::identity};
 
 pub use self::journal::{Journal, RegisterState};
@@ -37,17 +37,22 @@ impl Marks {
     /// `exact` and `endpoint` must stay as release 0.4.0 has stored them.
     pub fn of(target: &Target) -> Self {
         let has_endpoint = target.address.is_some() || target.host_name().is_some();
-        let label = identity(&target.label().to_string());
+        let label = target.label().with_text(identity);
+        let address = match (target.label(), target.address) {
+            (Label::Ip(_), _) => label,
+            (_, at) => at.map_or(0, |at| Label::Ip(at.ip()).with_text(identity)),
+        };
         let endpoint =
             (has_endpoint && target.name.text().is_some()).then(|| identity(&target.endpoint()));
         let endpoint = endpoint.unwrap_or(label);
         Self {
             exact: label.rotate_left(1) ^ endpoint,
             endpoint,
-            name: identity(&target.host()),
-            address: target
-                .address
-                .map_or(0, |at| identity(&at.ip().to_string())),
+            name: match target.label() {
+                Label::Ip(_) => label,
+                _ => identity(&target.host()),
+            },
+            address,
         }
     }
 }
