@@ -145,11 +145,16 @@ impl Hosts {
         (clock, time): (Clock, u64),
     ) -> impl Iterator<Item = (u64, Debt)> {
         let (fleet, census, mut room) = (&*self.fleet, &self.contract.census, MAX_REMOVED);
+        let groups: Vec<_> = (fleet.groups.iter().map(|own| Group::key(&own.name))).collect();
         let departure = move |host| {
             let target = fleet.target(host)?;
-            let (mut history, trouble) = (self.history(host), self.troubles.get(host));
-            let is_unjudged = self.inventory.unjudged(host).is_some()
-                || *self.troubles.condition(host) == HostCondition::Silent;
+            let (trouble, unjudged) = (self.troubles.get(host), self.inventory.unjudged(host));
+            let mut history = trouble
+                .map(|own| own.history)
+                .or(unjudged)
+                .unwrap_or_default();
+            let is_unjudged = unjudged.is_some()
+                || trouble.is_some_and(|own| own.condition == HostCondition::Silent);
             if left.is_some() && !history.allowance.is_zero() {
                 history.silence.end(clock);
             }
@@ -180,7 +185,7 @@ impl Hosts {
             let departure = Debt {
                 aliases: [marks.exact, marks.endpoint],
                 marks: [marks.name, marks.address],
-                group: Group::key(&fleet.group_of(target).name),
+                group: groups[fleet.class_of(target).group as usize],
                 services: trouble.map(|own| own.services.clone()).unwrap_or_default(),
                 left,
                 history,

@@ -35,6 +35,7 @@ pub(super) enum Past {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct History {
+    #[serde(skip_serializing_if = "is_default")]
     pub past: Past,
     /// Until when it may be booting; zero once it has been up.
     #[serde(skip_serializing_if = "Duration::is_zero")]
@@ -49,7 +50,12 @@ pub(super) struct History {
     #[serde(skip_serializing_if = "Duration::is_zero")]
     pub allowance: Duration,
     /// How often in a row it was removed before it had a verdict.
+    #[serde(skip_serializing_if = "is_default")]
     pub unjudged_listings: u8,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 impl History {
