@@ -50,7 +50,8 @@ pub struct Agreement {
     opinions: ByNumber<HeldState>,
     /// Those that were dead when this monitor began to observe them, or down when it was stopped, and have not answered since.
     inherited: HashSet<u32>,
-    /// Those that have recovered while lists differ. Peers do not take silence for a recovery then.
+    /// Those that have recovered since the lists last became equal. While lists differ, peers do
+    /// not take silence for a recovery, and they may notice a difference before this monitor does.
     recovered: HashSet<u32>,
     isolation: Isolation,
     differences: ListDifferences,
@@ -193,7 +194,7 @@ impl Agreement {
         }
         self.inherited.remove(&number);
         let was_down = matches!(self.opinions[number].state, State::Dead | State::Zombie);
-        if was_down && self.share.is_some() && self.votes.has_other_lists() {
+        if was_down && self.share.is_some() {
             self.recovered.insert(number);
         }
         self.opinions[number] = held;
@@ -253,8 +254,10 @@ impl Agreement {
             .keys
             .numbers()
             .filter(|&number| self.opinions[number].state != State::Up);
-        let is_over = !self.votes.has_other_lists();
-        let recovered: Vec<_> = self.recovered.extract_if(|_| is_over).collect();
+        let recovered: Vec<_> = self.recovered.iter().copied().collect();
+        if !self.votes.has_other_lists() {
+            self.recovered.clear();
+        }
         let mut keys: Vec<_> = own
             .chain(recovered)
             .filter_map(|number| self.key(number))
@@ -462,7 +465,7 @@ impl Agreement {
                 vote.is_alive |= vote.state == State::Up
                     && (!self.observes(subject)
                         || self.votes.doubts(subject)
-                        || self.recovered.contains(&number));
+                        || self.votes.has_other_lists() && self.recovered.contains(&number));
                 Some(vote)
             }
             // It is not among this monitor's targets; silence would mean that it is up.

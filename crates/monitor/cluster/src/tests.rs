@@ -388,6 +388,31 @@ fn next_observer_knows_that_a_service_reported_its_failure() {
     assert!(opinions.unwrap().has_failed(), "long after the other died");
 }
 
+#[test]
+fn recovery_is_explicit_while_lists_differ_even_if_it_came_first() {
+    let members = [1, 2].map(|monitor| shares::member(monitor << 8, 1));
+    let rules = VotingRules {
+        monitors: 2,
+        observers: 1,
+        ..RULES
+    };
+    let mut agreement = Agreement::new(&members, 0, rules);
+    let share = agreement.wanted_share().cloned().unwrap();
+    let key = (1..).map(|key| key << 32).find(|&key| share.has(key));
+    agreement.set_fleet(vec![key.unwrap()], Some(share), Moment(0));
+    let is_explicit = |agreement: &mut Agreement| {
+        let vote = agreement.take_news().unwrap().votes.pop().unwrap();
+        vote.state != Some(State::Up.into())
+    };
+    agreement.hold(0, State::Dead.into());
+    agreement.hold(0, State::Up.into());
+    assert!(!is_explicit(&mut agreement));
+    agreement.set_differing([1].into_iter().collect());
+    assert!(is_explicit(&mut agreement));
+    agreement.set_differing([].into_iter().collect());
+    assert!(!is_explicit(&mut agreement));
+}
+
 /// Returns the verdict of any number of monitors by the sentences of `docs/cluster.md`; `None`: a monitor that is not heard.
 fn argue(monitors: &[Option<HeldState>]) -> State {
     let count = |is_meant: &dyn Fn(HeldState) -> bool| {
