@@ -70,7 +70,6 @@ impl ListDifferences {
             } else {
                 is_majority.then_some(LARGE_DELAY)
             };
-            let group = fleet.shard_key(group);
             for key in peers.into_iter().map(|peer| (group.clone(), peer)) {
                 let since = before.get(&key).copied().unwrap_or(now);
                 if delay.is_some_and(|delay| now >= since + delay) {
@@ -82,7 +81,7 @@ impl ListDifferences {
         self.covered_until.retain(|_, until| now < *until);
         let mut groups: BTreeMap<_, MemberSet> = BTreeMap::new();
         for (group, peer) in self.covered_until.keys() {
-            let peers = groups.entry(group.clone()).or_default();
+            let peers = groups.entry(fleet.shard_key(group.clone())).or_default();
             *peers = peers.iter().chain([*peer]).collect();
         }
         groups
