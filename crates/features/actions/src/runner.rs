@@ -341,11 +341,8 @@ impl RuleRunner {
     }
 
     fn share(&mut self, now: Moment) {
-        // A new rule may have the name of a retired one. Followers would take a page that was only
-        // logged for delivered.
-        let is_private =
-            self.is_retired || self.rule.dry_run && self.rule.trigger != Trigger::Verdicts;
-        self.journal.push(&mut self.orders, is_private, now);
+        self.journal
+            .push(&self.rule, &mut self.orders, self.is_retired, now);
     }
 
     /// Returns the orders as they are kept over a restart, if they have changed since the last call.

@@ -7,7 +7,7 @@ use heartprobe_time::Moment;
 
 use crate::{
     ActionEvent, ActionPhase, ActionRule, Orders, Trigger,
-    shared_orders::{SharedOrders, TargetOrders},
+    shared_orders::{ReceiverId, SharedOrders, TargetOrders},
 };
 
 /// One rule's part of the shared orders.
@@ -67,11 +67,21 @@ impl Journal {
         self.shared.is_final(&event.rule, event.subject())
     }
 
-    /// Publishes the orders that have changed. Private ones are only saved.
-    pub fn push(&mut self, orders: &mut Orders, is_private: bool, now: Moment) {
+    /// Publishes the orders that have changed. Those of a retired rule stay private, because a new rule may have its name.
+    pub fn push(&mut self, rule: &ActionRule, orders: &mut Orders, is_retired: bool, now: Moment) {
         for orders in orders.take_changes() {
+            let is_private = is_retired || self.is_only_logged(rule, &orders);
             self.is_dirty |= is_private || self.shared.record(orders, now);
         }
+    }
+
+    /// Followers would take the page of a dry run for delivered. A restart publishes all saved
+    /// orders, though, and these need their ends.
+    fn is_only_logged(&self, rule: &ActionRule, orders: &TargetOrders) -> bool {
+        rule.dry_run
+            && rule.trigger != Trigger::Verdicts
+            && (self.shared.get(&rule.name, orders.newest.subject()))
+                .is_none_or(|known| known.accepted_by != Some(ReceiverId::DRY_RUN))
     }
 
     /// Has a new order saved, but not published before its first attempt has ended.

@@ -372,8 +372,8 @@ fn follower_pages_once_for_an_incident_that_the_leader_lacks() {
     }
 }
 
-#[test]
-fn follower_sends_what_the_leader_only_logs() {
+/// Returns a leader with a dry run and an open incident.
+fn dry_leader() -> Leader {
     let mut leader = Leader::new(pagerduty("key"));
     let dry = ActionRule {
         dry_run: true,
@@ -381,6 +381,27 @@ fn follower_sends_what_the_leader_only_logs() {
     };
     leader.runner.follow(dry.into(), leader.now);
     leader.show([sized("a", 20)]);
+    leader
+}
+
+#[test]
+fn dry_run_ends_what_it_has_logged_before_a_restart() {
+    let (mut first, mut restarted) = (dry_leader(), dry_leader());
+    assert_eq!(first.run(1, Ok(())), ["start 20"]);
+    for orders in first.runner.save().unwrap() {
+        let shared = restarted.live.extensions.board::<SharedOrders>();
+        shared.merge(orders);
+    }
+    assert!(restarted.run(9, Ok(())).is_empty());
+    restarted.end("a");
+    assert_eq!(restarted.run(9, Ok(())), ["end 0"]);
+    let saved = restarted.runner.save().unwrap();
+    assert!(saved.iter().all(TargetOrders::is_done));
+}
+
+#[test]
+fn follower_sends_what_the_leader_only_logs() {
+    let mut leader = dry_leader();
     let mut follower = leader.follower();
     let mut exchange = |leader: &mut Leader, is_over| {
         if is_over {
