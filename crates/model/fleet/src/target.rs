@@ -163,7 +163,7 @@ pub enum Label<'a> {
 
 impl Label<'_> {
     /// Passes its text to `read`. For IPv4 that is several times faster than the standard library's
-    /// `Display`, which would take most of the time of a large scrape or save.
+    /// `Display`, which would take much of the time of a large plan or save.
     #[inline]
     pub fn with_text<T>(self, read: impl FnOnce(&str) -> T) -> T {
         match self {

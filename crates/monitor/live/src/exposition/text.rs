@@ -2,6 +2,7 @@
 
 use std::{
     io::{self, Write},
+    net::IpAddr,
     sync::Arc,
 };
 
@@ -142,7 +143,22 @@ fn start_line(name: &str, labels: &[(&str, &str)]) -> Vec<u8> {
 /// Appends the value of a `target` label, escaped.
 #[inline]
 pub(super) fn target(line: &mut Vec<u8>, label: Label<'_>) {
-    label.with_text(|text| escape(line, text));
+    match label {
+        Label::Written(name) => escape(line, name),
+        // Several times faster than `Display`, which would take most of the time of a large scrape.
+        Label::Ip(IpAddr::V4(ip)) => {
+            for (i, octet) in ip.octets().into_iter().enumerate() {
+                if i > 0 {
+                    line.push(b'.');
+                }
+                line.extend_from_slice(itoa::Buffer::new().format(octet).as_bytes());
+            }
+        }
+        // Writing to memory does not fail. Addresses need no escaping.
+        Label::Ip(_) | Label::Socket(_) => {
+            let _ = write!(line, "{label}");
+        }
+    }
 }
 
 /// Appends the last labels of a line.

@@ -38,7 +38,7 @@ proptest! {
     }
 
     #[test]
-    fn addresses_are_written_like_display(ip: std::net::IpAddr, port: u16) {
+    fn addresses_are_written_like_display(ip: IpAddr, port: u16) {
         for label in [Label::Ip(ip), Label::Socket((ip, port).into())] {
             prop_assert_eq!(written(|text| text.target(label)), label.to_string());
         }
