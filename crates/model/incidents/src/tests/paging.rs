@@ -389,3 +389,17 @@ fn start_without_history_names_a_few_hosts() {
         ["fleet: 2 of 3,000 hosts down, no answer yet from 1 and 2500"]
     );
 }
+
+#[test]
+fn large_page_covers_the_hosts_whose_first_miss_was_excused() {
+    let with_rest_at = |start| {
+        let mut trial = Trial::new(&fleet(3_000, false));
+        trial.kill(site(0).filter(|host| host % 3 == 0), MINUTE);
+        trial.kill(site(0).filter(|host| host % 3 == 1), start);
+        let opened = &trial.run_until(10 * MINUTE).opened;
+        (opened[0].0, opened.len())
+    };
+    let (paged, _) = with_rest_at(DAY);
+    assert_eq!(with_rest_at(paged - 1), (paged, 1));
+    assert_eq!(with_rest_at(paged + 7), (paged, 2));
+}

@@ -17,7 +17,7 @@ use crate::{
     tracker::{
         CATCH_UP, Clock,
         open::OpenIncident,
-        thresholds::{MAX_SKEW, MIN_SHARED_HOSTS, OUTAGE_INTERVALS},
+        thresholds::{MANY_HOSTS, MAX_SKEW, MIN_SHARED_HOSTS, OUTAGE_INTERVALS},
     },
 };
 
@@ -32,7 +32,12 @@ fn reported_half(headline: &Headline) -> bool {
 impl Assignment<'_> {
     /// The contract's second exception: returns whether a host failed in time to belong to a page.
     fn failed_with(&self, headline: &Headline, opened: Clock, host: TargetIndex) -> bool {
-        let intervals = OUTAGE_INTERVALS * u32::from(reported_half(headline));
+        let intervals = if reported_half(headline) {
+            OUTAGE_INTERVALS
+        } else {
+            // A large outage strains the monitor, and an excused ping dates a failure too late.
+            u32::from(headline.count >= MANY_HOSTS)
+        };
         let failed = self.hosts.troubles.get(host).and_then(|own| own.failed);
         failed.is_none_or(|failed| failed <= opened + interval_of(self.fleet(), host) * intervals)
     }
