@@ -393,9 +393,9 @@ fn start_without_history_names_a_few_hosts() {
 #[test]
 fn large_page_covers_the_hosts_whose_first_miss_was_excused() {
     let with_rest_at = |start| {
-        let mut trial = Trial::new(&fleet(3_000, false));
-        trial.kill(site(0).filter(|host| host % 3 == 0), MINUTE);
-        trial.kill(site(0).filter(|host| host % 3 == 1), start);
+        let mut trial = Trial::new(&fleet(6_000, false));
+        trial.kill((0..6_000).step_by(3), MINUTE);
+        trial.kill((1..6_000).step_by(3), start);
         let opened = &trial.run_until(10 * MINUTE).opened;
         (opened[0].0, opened.len())
     };

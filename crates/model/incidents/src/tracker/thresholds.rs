@@ -19,6 +19,8 @@ pub const MANY_HOSTS: u32 = 100;
 pub const SPREADING_ZONES: usize = 3;
 /// Hosts that die within this many intervals can belong to one outage.
 pub const OUTAGE_INTERVALS: u32 = 12;
+/// A page for so many hosts also covers those that fail within one interval.
+pub const LARGE_OUTAGE: u32 = 1_000;
 /// A group pages when it has had no host up for this long.
 pub const NONE_UP: Duration = Duration::from_mins(5);
 /// The allowance of a host that is unreachable or unresolved.

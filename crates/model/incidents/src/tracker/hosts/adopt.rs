@@ -17,7 +17,7 @@ use crate::{
     tracker::{
         CATCH_UP, Clock,
         open::OpenIncident,
-        thresholds::{MANY_HOSTS, MAX_SKEW, MIN_SHARED_HOSTS, OUTAGE_INTERVALS},
+        thresholds::{LARGE_OUTAGE, MAX_SKEW, MIN_SHARED_HOSTS, OUTAGE_INTERVALS},
     },
 };
 
@@ -36,7 +36,7 @@ impl Assignment<'_> {
             OUTAGE_INTERVALS
         } else {
             // A large outage strains the monitor, and an excused ping dates a failure too late.
-            u32::from(headline.count >= MANY_HOSTS)
+            u32::from(headline.count >= LARGE_OUTAGE)
         };
         let failed = self.hosts.troubles.get(host).and_then(|own| own.failed);
         failed.is_none_or(|failed| failed <= opened + interval_of(self.fleet(), host) * intervals)
