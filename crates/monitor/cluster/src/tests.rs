@@ -398,7 +398,7 @@ fn recovery_is_explicit_while_lists_differ_even_if_it_came_first() {
     };
     let mut agreement = Agreement::new(&members, 0, rules);
     let share = agreement.wanted_share().cloned().unwrap();
-    let key = (1..).map(|key| key << 32).find(|&key| share.has(key));
+    let key = (1..100).map(|key| key << 32).find(|&key| share.has(key));
     agreement.set_fleet(vec![key.unwrap()], Some(share), Moment(0));
     let is_explicit = |agreement: &mut Agreement| {
         let vote = agreement.take_news().unwrap().votes.pop().unwrap();
