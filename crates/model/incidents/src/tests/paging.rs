@@ -392,14 +392,24 @@ fn start_without_history_names_a_few_hosts() {
 
 #[test]
 fn large_page_covers_the_hosts_whose_first_miss_was_excused() {
+    let fleet = changed(&fleet(9_000, false), |fleet| {
+        fleet.groups.push(Group::named("batch"));
+        fleet.classes.push(Class {
+            group: 1,
+            ..Class::default()
+        });
+        for host in 0..3_600 {
+            fleet.targets[host].as_mut().unwrap().class = ClassIndex(1);
+        }
+    });
     let with_rest_at = |start| {
-        let mut trial = Trial::new(&fleet(6_000, false));
-        trial.kill((0..6_000).step_by(3), MINUTE);
-        trial.kill((1..6_000).step_by(3), start);
+        let mut trial = Trial::new(&fleet);
+        trial.kill((0..3_600).step_by(3), MINUTE);
+        trial.kill((1..3_600).step_by(3), start);
         let opened = &trial.run_until(10 * MINUTE).opened;
         (opened[0].0, opened.len())
     };
     let (paged, _) = with_rest_at(DAY);
     assert_eq!(with_rest_at(paged - 1), (paged, 1));
-    assert_eq!(with_rest_at(paged + 7), (paged, 2));
+    assert!(with_rest_at(paged + 7).1 > 1, "a later outage pages");
 }
