@@ -361,15 +361,19 @@ fn reported_failure_counts_until_most_monitors_have_heard_a_good_beat() {
     assert_eq!(verdict([failed, None, None]), State::Unknown, "alone");
 }
 
-#[test]
-fn next_observer_knows_that_a_service_reported_its_failure() {
+fn first_of_two_shards() -> Agreement {
     let members = [1, 2].map(|monitor| shares::member(monitor << 8, 1));
     let rules = VotingRules {
         monitors: 2,
         observers: 1,
         ..RULES
     };
-    let mut agreement = Agreement::new(&members, 0, rules);
+    Agreement::new(&members, 0, rules)
+}
+
+#[test]
+fn next_observer_knows_that_a_service_reported_its_failure() {
+    let mut agreement = first_of_two_shards();
     let share = agreement.wanted_share().cloned();
     agreement.set_fleet(vec![7], share, Moment(0));
     let state = Some(HeldState {
@@ -390,13 +394,7 @@ fn next_observer_knows_that_a_service_reported_its_failure() {
 
 #[test]
 fn recovery_is_explicit_while_lists_differ_even_if_it_came_first() {
-    let members = [1, 2].map(|monitor| shares::member(monitor << 8, 1));
-    let rules = VotingRules {
-        monitors: 2,
-        observers: 1,
-        ..RULES
-    };
-    let mut agreement = Agreement::new(&members, 0, rules);
+    let mut agreement = first_of_two_shards();
     let share = agreement.wanted_share().cloned().unwrap();
     let key = (1..100).map(|key| key << 32).find(|&key| share.has(key));
     agreement.set_fleet(vec![key.unwrap()], Some(share), Moment(0));
