@@ -32,7 +32,7 @@ type Published = VecDeque<(Moment, Arc<Event>)>;
 /// The publisher's end of the backlog. It is a board of the live state.
 #[derive(Debug, Default)]
 struct Inbox {
-    /// The recorder has a low priority, so it holds this lock only to swap the queue.
+    /// The recorder holds this lock only to swap the queue, so the publisher never waits long.
     queue: Mutex<Queue>,
     has_events: Notify,
 }

@@ -105,7 +105,8 @@ impl History {
         };
         let detector = HangDetector::default();
         let record = detector.observe(move || {
-            threads::lower_priority();
+            // If the recorder starved, its backlog would overflow, and reports would lack outages.
+            threads::yield_to_probers();
             // The recorder reports a disk that fails.
             let _ = crate::upgrade::mark(&recorder.folder.path);
             supervisor::block_on(&runtime, recorder.run());

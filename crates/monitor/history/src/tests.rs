@@ -98,7 +98,7 @@ fn until(folder: &Path, count: usize) -> Vec<(String, Option<State>)> {
                 .collect();
         }
         assert!(start.elapsed() < Duration::from_secs(20), "{found:?}");
-        thread::yield_now();
+        thread::sleep(Duration::from_millis(5));
     }
 }
 
@@ -130,7 +130,7 @@ fn until_recorded(live: &Live, folder: &Path) {
     let find = || find(folder, u64::MAX, 0..u64::MAX, 1, is_last).unwrap();
     while find().events.is_empty() {
         assert!(start.elapsed() < Duration::from_secs(20));
-        thread::yield_now();
+        thread::sleep(Duration::from_millis(5));
     }
 }
 
