@@ -334,12 +334,16 @@ impl Orders {
             let doubled = FIRST_RETRY * (1 << scheduled.attempts.min(16));
             let longest = repeat.unwrap_or(LONGEST_RETRY).min(LONGEST_RETRY);
             scheduled.attempts += 1;
+            scheduled.due = after(doubled.min(longest).mul_f64(0.5 + jitter / 2.0));
             // A receiver that throttles this monitor has been reached.
             let is_unreached = matches!(result, Err(FailureKind::Transient | FailureKind::Gateway));
             if is_unreached && scheduled.orders.newest.incident.is_some() {
-                scheduled.has_changed |= !std::mem::replace(&mut scheduled.orders.has_failed, true);
+                scheduled.mark_failed();
+                // The messages in the queue would otherwise fail one timeout after the other.
+                if self.receiver.is_some() {
+                    self.all.values_mut().for_each(ScheduledOrders::mark_failed);
+                }
             }
-            scheduled.due = after(doubled.min(longest).mul_f64(0.5 + jitter / 2.0));
             return OrderFate::Failed;
         }
         waiting.pop_front();

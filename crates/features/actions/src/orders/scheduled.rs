@@ -101,6 +101,13 @@ impl ScheduledOrders {
             && receivers.is_some_and(|(accepted_by, receiver)| accepted_by != receiver)
     }
 
+    /// Lets other monitors try a message that waits here.
+    pub fn mark_failed(&mut self) {
+        if !self.is_running && !self.orders.waiting.is_empty() {
+            self.has_changed |= !std::mem::replace(&mut self.orders.has_failed, true);
+        }
+    }
+
     /// Gives the start another chance at `now`. An incident gets a new message instead, with its present figures.
     pub fn owe(&mut self, now: Moment) {
         if self.orders.newest.incident.is_some() {

@@ -342,6 +342,17 @@ fn follower_leaves_a_slow_receiver_to_the_leader_and_delivers_what_failed() {
 }
 
 #[test]
+fn follower_delivers_the_whole_queue_of_a_leader_that_cannot_reach_the_receiver() {
+    for failure in [FailureKind::Transient, FailureKind::Gateway] {
+        let mut leader = Leader::new(pagerduty("key"));
+        leader.show((0..30).map(|host| sized(&host.to_string(), 1)));
+        let first = leader.start(1);
+        leader.finish(&first, Err(failure));
+        assert_eq!(leader.follower().run(20, Ok(())), ["start 1"; 30]);
+    }
+}
+
+#[test]
 fn follower_pages_once_for_an_incident_that_the_leader_lacks() {
     for result in [Ok(()), Err(FailureKind::Refused)] {
         let mut leader = Leader::new(pagerduty("key"));
