@@ -201,6 +201,8 @@ impl Orders {
         self.is_rescued |= is_rescue;
         if let Some(known) = self.all.get_mut(&subject)
             && orders.is_final()
+            // A command must not run twice, and would wait until this monitor leads again.
+            && self.receiver.is_some()
             && !known.orders.is_done()
             && known
                 .started

@@ -288,3 +288,25 @@ fn longest_waiting_order_starts_first() {
     orders.add(order("a", ActionPhase::Start, 2), Moment(1));
     assert_eq!(ids(&orders.start(1, |_| true, Moment(1))), ["1"]);
 }
+
+#[test]
+fn end_that_a_new_leader_has_delivered_is_repeated_only_to_a_webhook() {
+    let event = |action| {
+        let mut incident = heartprobe_live::testing::incident("a");
+        incident.headline.ended = (action == ActionPhase::End).then_some(1);
+        crate::incident_event("tell", action, (&incident).into(), false)
+    };
+    for receiver in [None, Some(ReceiverId(7))] {
+        let (mut orders, now) = (Orders::new(8, true), Moment(0));
+        if let Some(receiver) = receiver {
+            orders.configure(receiver, false, now);
+        }
+        orders.add(event(ActionPhase::Start), now);
+        let subject = orders.start(1, |_| true, now)[0].subject();
+        orders.finish(&subject, Ok(()), None, 0.0, now);
+        let mut ended = orders.take_changes().remove(0);
+        ended.newest = event(ActionPhase::End);
+        orders.take_over(ended, false, Moment(SECOND));
+        assert_eq!(orders.is_queued(&subject), receiver.is_some());
+    }
+}
