@@ -80,6 +80,7 @@ impl Journal {
     fn is_only_logged(&self, rule: &ActionRule, orders: &TargetOrders) -> bool {
         rule.dry_run
             && rule.trigger != Trigger::Verdicts
+            && rule.action.webhook().is_some()
             && (self.shared.get(&rule.name, orders.newest.subject()))
                 .is_none_or(|known| known.accepted_by != Some(ReceiverId::DRY_RUN))
     }
