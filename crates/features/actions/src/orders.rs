@@ -414,12 +414,9 @@ impl Orders {
 
     /// Returns whether any receiver has accepted the start for a subject.
     pub fn is_accepted(&self, subject: &Subject) -> bool {
-        self.all.get(subject).is_some_and(|own| {
-            !matches!(
-                own.orders.accepted_by,
-                Some(ReceiverId::NOBODY | ReceiverId::DRY_RUN)
-            )
-        })
+        self.all
+            .get(subject)
+            .is_some_and(|own| own.orders.accepted_by.is_none_or(ReceiverId::is_real))
     }
 
     /// Keeps a new order from the other monitors until its first attempt has ended.

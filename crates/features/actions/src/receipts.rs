@@ -59,10 +59,9 @@ fn state_of_start(orders: &TargetOrders) -> DeliveryState {
         .iter()
         .filter_map(|one| one.incident.as_ref());
     // Commands, and the orders of older releases, name no receiver.
-    let is_accepted = orders.accepted_by.map_or_else(
-        || queued.all(|notice| notice.update),
-        |receiver| receiver != ReceiverId::NOBODY,
-    );
+    let is_accepted = orders
+        .accepted_by
+        .map_or_else(|| queued.all(|notice| notice.update), ReceiverId::is_real);
     if is_accepted {
         DeliveryState::Delivered
     } else if orders.has_failed || orders.waiting.is_empty() {
@@ -174,6 +173,13 @@ mod tests {
             trial.queue(false);
             assert_eq!(trial.attempt(Err(failure)), expected);
         }
+    }
+
+    #[test]
+    fn page_that_a_dry_run_has_logged_is_not_delivered() {
+        let mut trial = Trial::new(Some(ReceiverId::DRY_RUN));
+        trial.queue(false);
+        assert_eq!(trial.attempt(Ok(())), Failed);
     }
 
     #[test]

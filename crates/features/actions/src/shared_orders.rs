@@ -58,6 +58,11 @@ impl ReceiverId {
     pub const NOBODY: Self = Self(0);
     /// Stands for a start that was only logged.
     pub const DRY_RUN: Self = Self(1);
+
+    /// Returns whether it names a receiver.
+    pub const fn is_real(self) -> bool {
+        !matches!(self, Self::NOBODY | Self::DRY_RUN)
+    }
 }
 
 /// The administrative state of a server in HAProxy, from the least to the most restrictive.
