@@ -202,6 +202,8 @@ impl Tracker {
             (None, None) => ledger.resume(START, step),
         }
         self.last_times = Some((ledger.clock, step.time));
+        // Older releases keep the earlier twin. If monitors chose differently, both twins would end.
+        ledger.yields = step.role == Role::Follower && !step.view.has_older_peer();
         if step.role == Role::Unable {
             (ledger.interrupted, ledger.watching) = (ledger.clock, ledger.clock);
             // The next step must review the incident that may open now.

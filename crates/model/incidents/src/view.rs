@@ -44,6 +44,11 @@ pub trait FleetView {
         false
     }
 
+    /// Returns whether a monitor of release 0.4.0 or earlier is heard.
+    fn has_older_peer(&self) -> bool {
+        false
+    }
+
     /// Returns the members that other monitors have in the incident with this id.
     fn members_elsewhere(&self, _id: &str) -> Vec<Arc<crate::SharedMembers>> {
         Vec::new()

@@ -99,6 +99,12 @@ impl ClusterView {
             .collect()
     }
 
+    /// Returns whether a monitor of release 0.4.0 or earlier is heard.
+    pub fn has_older_peer(&self) -> bool {
+        let members = self.members.borrow();
+        members.iter().any(|own| own.is_heard() && !own.confirms_up)
+    }
+
     /// Returns this monitor's part in naming incidents.
     pub fn role(&self) -> Role {
         if !self.membership.rules.has_quorum(&self.members.borrow()) {

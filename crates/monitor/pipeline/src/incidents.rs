@@ -182,6 +182,10 @@ impl IncidentDriver {
             time,
             self.started.elapsed(),
         );
+        view.has_older_peer = self
+            .cluster
+            .as_deref()
+            .is_some_and(ClusterView::has_older_peer);
         let interval = if view.fleet().is_large() {
             LARGE_FLEET_FULL_READ_INTERVAL
         } else {

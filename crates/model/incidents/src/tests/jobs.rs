@@ -13,6 +13,7 @@ use crate::{text::Locale, *};
 struct Jobs {
     fleet: Arc<Fleet>,
     failing: Vec<Finding>,
+    has_older_peer: bool,
 }
 
 impl FleetView for Jobs {
@@ -42,6 +43,10 @@ impl FleetView for Jobs {
 
     fn findings(&self) -> Vec<Finding> {
         self.failing.clone()
+    }
+
+    fn has_older_peer(&self) -> bool {
+        self.has_older_peer
     }
 }
 
@@ -87,11 +92,23 @@ fn step_with(
     failing: Vec<Finding>,
     peers: &[Arc<Incident>],
 ) -> Vec<Arc<Incident>> {
+    let jobs = Jobs {
+        fleet: Arc::default(),
+        failing,
+        has_older_peer: false,
+    };
+    step_in(tracker, second, role, &jobs, peers)
+}
+
+fn step_in(
+    tracker: &mut Tracker,
+    second: u64,
+    role: Role,
+    jobs: &Jobs,
+    peers: &[Arc<Incident>],
+) -> Vec<Arc<Incident>> {
     tracker.step(&Step {
-        view: &Jobs {
-            fleet: Arc::default(),
-            failing,
-        },
+        view: jobs,
         settings: &IncidentSettings::default(),
         now: Moment(second * 1_000_000_000),
         time: second * 1_000,
@@ -142,6 +159,27 @@ fn monitors_that_both_opened_an_incident_keep_the_first() {
     assert_ne!(first, second);
     assert_eq!(step(&mut one, 10, Role::Leader, fault, &second), first);
     assert_eq!(step(&mut other, 10, Role::Follower, fault, &first), first);
+}
+
+#[test]
+fn earlier_twin_of_a_follower_yields_unless_an_older_release_would_keep_it() {
+    for has_older_peer in [false, true] {
+        let (mut leader, mut follower) = (tracker(), tracker());
+        let jobs = Jobs {
+            fleet: Arc::default(),
+            failing: dumps(1),
+            has_older_peer,
+        };
+        for second in 1..25 {
+            step_in(&mut follower, second, Role::Follower, &jobs, &[]);
+            let failing = dumps((second > 12).into());
+            step_with(&mut leader, second, Role::Leader, failing, &[]);
+        }
+        let (earlier, later) = (follower.open(), leader.open());
+        assert!(earlier[0].headline.opened < later[0].headline.opened);
+        let kept = step_in(&mut follower, 25, Role::Follower, &jobs, &later);
+        assert_eq!(kept, if has_older_peer { earlier } else { later });
+    }
 }
 
 #[test]

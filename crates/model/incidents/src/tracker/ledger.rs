@@ -38,6 +38,8 @@ pub(super) struct Ledger {
     pub watching: Clock,
     /// How much longer than usual new failures wait; `None`: no incident is opened yet.
     pub delay: Option<Duration>,
+    /// Whether new incidents yield to a twin of the leader.
+    pub yields: bool,
     ended: VecDeque<String>,
     /// The incidents that ended in this step.
     ending: Vec<Arc<Incident>>,
@@ -59,6 +61,7 @@ impl Ledger {
             interrupted: START,
             watching: START,
             delay: None,
+            yields: false,
             ended,
             ending: Vec::new(),
         }
@@ -174,7 +177,7 @@ impl Ledger {
     }
 
     fn push_own(&mut self, mut draft: Headline) -> usize {
-        draft.is_of_follower = self.delay > Some(Duration::ZERO);
+        draft.is_of_follower = self.yields;
         self.push(self.locale.complete(draft))
     }
 

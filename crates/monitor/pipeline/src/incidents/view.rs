@@ -49,6 +49,7 @@ pub struct LiveView<'a> {
     time: u64,
     /// A restored verdict is older than that, but was not confirmed meanwhile.
     uptime: Duration,
+    pub has_older_peer: bool,
 }
 
 /// Why a host cannot be reached through its parents.
@@ -73,6 +74,7 @@ impl<'a> LiveView<'a> {
             flapping: overview.flapping_targets(),
             disputed: overview.disputed_targets(),
             changed: None,
+            has_older_peer: false,
             outages: live.extensions.board(),
             windows: live.maintenance.current(),
             overview,
@@ -271,6 +273,10 @@ impl FleetView for LiveView<'_> {
     fn is_unannounced_elsewhere(&self, host: TargetIndex) -> bool {
         let (fleet, board) = (&self.overview.fleet, &self.live.incidents);
         (fleet.target(host)).is_some_and(|own| board.is_unannounced_elsewhere(fleet.key_of(own)))
+    }
+
+    fn has_older_peer(&self) -> bool {
+        self.has_older_peer
     }
 
     fn members_elsewhere(&self, id: &str) -> Vec<Arc<SharedMembers>> {
