@@ -465,7 +465,7 @@ impl Agreement {
                 vote.is_alive |= vote.state == State::Up
                     && (!self.observes(subject)
                         || self.votes.doubts(subject)
-                        || self.votes.has_other_lists() && self.recovered.contains(&number));
+                        || self.recovered.contains(&number) && self.votes.may_distrust_silence());
                 Some(vote)
             }
             // It is not among this monitor's targets; silence would mean that it is up.

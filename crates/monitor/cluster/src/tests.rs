@@ -404,6 +404,14 @@ fn recovery_is_explicit_while_lists_differ_even_if_it_came_first() {
     };
     agreement.hold(0, State::Dead.into());
     agreement.hold(0, State::Up.into());
+    assert!(is_explicit(&mut agreement), "the peer's lists are unknown");
+    let ballot = Ballot {
+        is_complete: true,
+        ..Ballot::default()
+    };
+    agreement.receive(1, ballot, Moment(0));
+    agreement.hold(0, State::Dead.into());
+    agreement.hold(0, State::Up.into());
     assert!(!is_explicit(&mut agreement));
     agreement.set_differing([1].into_iter().collect());
     assert!(is_explicit(&mut agreement));

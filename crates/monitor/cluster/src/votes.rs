@@ -162,6 +162,14 @@ impl Votes {
         self.differing != MemberSet::default()
     }
 
+    /// Returns whether a monitor may not take this one's silence for `up`. One that is not heard
+    /// may still listen, and have other lists.
+    pub fn may_distrust_silence(&self) -> bool {
+        let unheard = self.voters.iter().filter(|voter| voter.heard.is_none());
+        // This monitor never hears itself.
+        self.has_other_lists() || unheard.count() > 1
+    }
+
     /// Sets which monitors can judge, and returns whether that is new.
     pub fn set_fit(&mut self, fit: MemberSet) -> bool {
         std::mem::replace(&mut self.fit, fit) != fit
