@@ -123,21 +123,24 @@ fn groups_that_do_not_fit_into_the_digest_move_together() {
     };
 
     let names: Vec<_> = (0..4_000).map(|group| format!("rack-{group:04}")).collect();
-    let members = [1, 2].map(|last_sum| {
-        let groups = names.iter().map(|name| {
-            let sum = if name == "rack-3999" { last_sum } else { 0 };
-            (&**name, GroupDigest { targets: 1, sum })
-        });
-        MemberStatus {
-            stream: super::members::VoteStream::Heard,
-            fleet: Some(super::fleet_digest::FleetDigest::new(groups).into()),
-            ..MemberStatus::default()
-        }
-    });
+    let members = |names: &[String]| {
+        [1, 2].map(|last_sum| {
+            let groups = names.iter().map(|name| {
+                let sum = if name == "rack-3999" { last_sum } else { 0 };
+                (&**name, GroupDigest { targets: 1, sum })
+            });
+            MemberStatus {
+                stream: super::members::VoteStream::Heard,
+                fleet: Some(super::fleet_digest::FleetDigest::new(groups).into()),
+                ..MemberStatus::default()
+            }
+        })
+    };
     let mut differences = ListDifferences::default();
-    differences.update(&members, 0, Moment(0));
+    // A new group changes which ones fit, and must not restart the delay.
+    differences.update(&members(&names[1..]), 0, Moment(0));
     let mut share = TargetShare::new(0, Vec::new());
-    for group in differences.update(&members, 0, Moment(0) + SMALL_DELAY) {
+    for group in differences.update(&members(&names), 0, Moment(0) + SMALL_DELAY) {
         let (observers, members) = (1, [0].into());
         (share.by_group).insert(group.0, Assignment { observers, members });
     }
