@@ -13,7 +13,7 @@ use super::{
     waiting::{Need, Stage, Topic},
 };
 use crate::{
-    Domains, IncidentKind, IncidentScope, Pattern, Rule,
+    Domains, IncidentKind, IncidentScope, Pattern, Role, Rule,
     search::Finding,
     tracker::{
         Clock, Step,
@@ -167,7 +167,17 @@ impl<'a> Assignment<'a> {
         let own = waiting.get(host)?;
         match own.stage {
             Stage::Gathering => {
-                waiting.gathered(own, class_of(self.fleet(), host)?, &troubles.history(host))
+                let (class, history) = (class_of(self.fleet(), host)?, troubles.history(host));
+                let gathered = waiting.gathered(own, class, &history)?;
+                // A new monitor hears of deaths from its peers before it has judged the other hosts.
+                let judged =
+                    self.ledger.watching + class.time_to_miss(class.policy.critical_after.into());
+                let is_new = history.past == Past::Unknown && self.step.role != Role::Alone;
+                Some(if is_new {
+                    gathered.max(judged)
+                } else {
+                    gathered
+                })
             }
             _ if own.need == Need::Elastic => None,
             Stage::Gathered => Some(self.now),
