@@ -33,10 +33,14 @@ const PARTS: [&str; 14] = [
 ];
 
 /// The packages in which the simulations spend their time.
-const OPTIMISED: [&str; 20] = [
+const OPTIMISED: [&str; 32] = [
+    "arc-swap",
+    "corosensei",
+    "futures-util",
     "heartprobe-actions",
     "heartprobe-cluster",
     "heartprobe-daemon",
+    "heartprobe-feature",
     "heartprobe-fleet",
     "heartprobe-history",
     "heartprobe-incidents",
@@ -49,11 +53,19 @@ const OPTIMISED: [&str; 20] = [
     "heartprobe-pipeline",
     "heartprobe-prober",
     "heartprobe-rows",
+    "heartprobe-storage",
     "heartprobe-time",
     "heartprobe-values",
     "heartprobe-verdicts",
     "heartprobe-world",
+    "parking_lot",
     "probe-common",
+    "prometheus",
+    "rustix",
+    "serde_core",
+    "serde_json",
+    "tokio",
+    "zlib-rs",
 ];
 
 /// How much is simulated.
@@ -181,7 +193,7 @@ pub fn run(root: &Path, options: &SimulateOptions) -> Result<()> {
     process::run(&mut command)
 }
 
-/// Returns `cargo test` for the simulations: optimised, but with checks for overflow, and with the dependencies of every other test.
+/// Returns `cargo test` for the simulations: optimised, but with checks for overflow.
 fn tests(root: &Path, names: &[&str]) -> Command {
     let optimised = OPTIMISED.map(|package| format!("profile.dev.package.{package}.opt-level=3"));
     // Optimizing the tests of all other packages would take several times as long.
