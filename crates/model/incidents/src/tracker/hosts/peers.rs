@@ -60,7 +60,7 @@ impl PeerStatus {
     }
 }
 
-/// The troubled hosts by their addresses, which is seldom needed.
+/// The troubled and the unjudged hosts by their addresses, which is seldom needed.
 type ByAddress = OnceCell<HashMap<IpAddr, Vec<TargetIndex>>>;
 
 /// The hosts that an incident has on other monitors, and not here.
@@ -140,7 +140,9 @@ impl Hosts {
             wanted.extend(theirs.affected.iter().filter_map(|own| own.1));
         }
         let mut hosts: HashMap<_, Vec<_>> = HashMap::default();
-        for (host, _) in self.troubles.iter() {
+        let troubled = self.troubles.iter().map(|(host, _)| host);
+        let unjudged = self.inventory.unjudged.iter().map(|own| own.0);
+        for host in troubled.chain(unjudged) {
             if let Some(address) = self.address(host).filter(|own| wanted.contains(own)) {
                 hosts.entry(address).or_default().push(host);
             }
