@@ -16,7 +16,7 @@ pub use self::journal::{Journal, RegisterState};
 /// A host that is listed again within this time continues as if it had never left.
 pub const REST: Duration = Duration::from_mins(5);
 /// Autoscalers reuse addresses, so an address alone identifies a host only for this long.
-pub(crate) const ADDRESS_REUSE: Duration = Duration::from_mins(2);
+pub const ADDRESS_REUSE: Duration = Duration::from_mins(2);
 /// How long a removed host is recognised, and how many are.
 pub(crate) const RETENTION: Duration = Duration::from_hours(24);
 pub(crate) const MAX_UNLISTED: usize = 100_000;
