@@ -62,6 +62,15 @@ impl LossHistory {
         Self(pings | 1 << known | if is_lossy { LOSSY } else { 0 })
     }
 
+    /// Drops the oldest pings, which a gap of `intervals` without pings has outdated.
+    #[must_use]
+    pub fn aged(self, intervals: u32) -> Self {
+        match self.known().saturating_sub(intervals) {
+            0 => Self::default(),
+            known => Self(self.0 & (LOSSY | ((1 << known) - 1)) | 1 << known),
+        }
+    }
+
     /// Returns whether the target is lossy.
     pub const fn is_lossy(self) -> bool {
         self.0 & LOSSY != 0
@@ -109,6 +118,15 @@ mod tests {
             !history.is_lossy()
         });
         assert_eq!((answered, history.ratio()), (Some(57), Some(1.0 / 60.0)));
+    }
+
+    #[test]
+    fn gap_outdates_the_oldest_pings() {
+        let lossy = LossHistory::default().after(19, true, LossPolicy::default());
+        assert_eq!(lossy.aged(0), lossy);
+        let aged = lossy.aged(16);
+        assert_eq!((aged.is_lossy(), aged.ratio()), (true, Some(0.75)));
+        assert_eq!(lossy.aged(20), LossHistory::default());
     }
 
     #[test]

@@ -11,6 +11,9 @@ use serde::{Deserialize, Serialize};
 /// Older knowledge is not restored.
 const MAX_AGE: Duration = Duration::from_hours(1);
 
+/// A restart that takes no longer than this keeps all lost pings.
+const RESTART_TIME: Duration = Duration::from_secs(30);
+
 /// The paths with a gray failure.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SavedPaths {
@@ -54,16 +57,22 @@ impl SavedPaths {
 
     /// Gives the targets of a fleet their paths at `time`. Keeps the others as long as an unread list may have them.
     pub fn restore(&mut self, live: &Live, fleet: &Fleet, time: u64) {
-        let is_fresh = Duration::from_millis(time.abs_diff(self.time)) < MAX_AGE;
+        let age = Duration::from_millis(time.abs_diff(self.time));
+        let is_fresh = age < MAX_AGE;
         let may_come = fleet.groups.is_empty() || !fleet.unread.is_empty();
         self.paths.retain(|path| {
             let Some(target) = fleet.find_key(path.key).filter(|_| is_fresh) else {
                 return is_fresh && may_come;
             };
+            // Loss that ended while the monitor was off must not page at its start.
+            let gap = fleet.target(target).map_or(0, |own| {
+                age.saturating_sub(RESTART_TIME)
+                    .div_duration_f64(fleet.class_of(own).interval) as u32
+            });
             let observed = &live.observed;
             observed
                 .target_states
-                .restore_loss(target, LossHistory(path.loss));
+                .restore_loss(target, LossHistory(path.loss).aged(gap));
             observed
                 .quality
                 .learn(target, |_| RttBaseline::from_bits(path.baseline));
