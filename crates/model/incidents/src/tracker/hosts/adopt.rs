@@ -287,7 +287,11 @@ impl Assignment<'_> {
             hosts.retain(|&host| self.hosts.has_labels(offer, host));
             let shared = self.step.view.members_elsewhere(&offer.id);
             if offer.pattern == Pattern::Outage && shared.iter().all(|own| own.is_truncated) {
-                hosts.extend(self.causes_of(&hosts, &candidates));
+                let mut all = [self.causes_of(&hosts, &candidates), hosts.clone()].concat();
+                sort(&mut all);
+                if !self.is_misnamed(&offer.scope, &all) {
+                    hosts = all;
+                }
             }
         }
         if !offer.absorbs.is_empty() {

@@ -81,7 +81,10 @@ impl Assignment<'_> {
         let machines = findings.extract_if(.., |own| self.is_one_machine(topic, &own.hosts));
         lone.extend(machines.flat_map(|finding| finding.hosts));
         sort(&mut lone);
-        for finding in findings.iter_mut().filter(|own| self.is_misnamed(own)) {
+        for finding in findings
+            .iter_mut()
+            .filter(|own| self.is_misnamed(&own.scope, &own.hosts))
+        {
             finding.scope = domains.narrowest(&finding.hosts, &self.step.settings.topology);
         }
         (findings, lone)
@@ -89,18 +92,14 @@ impl Assignment<'_> {
 
     /// Returns whether a dead parent has brought hosts along that contradict the labels of a scope. A
     /// silence for those labels would hide them. The parent itself is usually of another group.
-    fn is_misnamed(&self, finding: &Finding) -> bool {
-        let IncidentScope::Labels(labels) = &finding.scope else {
+    pub fn is_misnamed(&self, scope: &IncidentScope, hosts: &[TargetIndex]) -> bool {
+        let IncidentScope::Labels(labels) = scope else {
             return false;
         };
         let (fleet, domains) = (self.fleet(), self.domains());
-        let extent = domains.extent(&finding.scope);
+        let extent = domains.extent(scope);
         let mut behind: BTreeMap<_, u32> = BTreeMap::new();
-        for parent in finding
-            .hosts
-            .iter()
-            .flat_map(|&host| domains.ancestors(host))
-        {
+        for parent in hosts.iter().flat_map(|&host| domains.ancestors(host)) {
             *behind.entry(parent).or_default() += 1;
         }
         let is_cause = |parent| {
@@ -109,8 +108,7 @@ impl Assignment<'_> {
                 .zip(behind.get(&parent))
                 .is_some_and(|(own, hosts)| 2 * hosts > domains.all[own].size)
         };
-        let mut outside = finding
-            .hosts
+        let mut outside = hosts
             .iter()
             .filter(|&&host| !domains.contains(&extent, host));
         outside.any(|&host| {
