@@ -169,15 +169,16 @@ impl<'a> Assignment<'a> {
             Stage::Gathering => {
                 let (class, history) = (class_of(self.fleet(), host)?, troubles.history(host));
                 let gathered = waiting.gathered(own, class, &history)?;
-                // A new monitor hears of deaths from its peers before it has judged the other hosts.
-                let judged =
-                    self.ledger.watching + class.time_to_miss(class.policy.critical_after.into());
-                let is_new = history.past == Past::Unknown && self.step.role != Role::Alone;
-                Some(if is_new {
-                    gathered.max(judged)
-                } else {
-                    gathered
-                })
+                // In a cluster, a monitor can have verdicts before it has pinged all hosts.
+                let pings = match (self.step.role, own.topic.kind, history.past) {
+                    (Role::Alone, ..) => return Some(gathered),
+                    // The host may only lack a verdict because the quorum was lost.
+                    (_, IncidentKind::Unwatched, _) => class.policy.dead_after,
+                    // The page of a new monitor must count the hosts behind a dead switch.
+                    (.., Past::Unknown) => class.policy.critical_after.into(),
+                    _ => return Some(gathered),
+                };
+                Some(gathered.max(self.ledger.watching + class.time_to_miss(pings)))
             }
             _ if own.need == Need::Elastic => None,
             Stage::Gathered => Some(self.now),
