@@ -83,12 +83,19 @@ fn check_coverage(truth: &Truth<'_>, messages: &[Message]) -> Option<Violation> 
         .fold(0, |all, &own| all | truth.scenario.hosts_with(own));
     let steady = ALL & !widen(regrouped, &*IN_GROUP);
     let (mut held, mut ever_down) = (0, 0);
+    // By monitor, the hosts that it restarted while the others may not have heard of it.
+    let (mut unshared, mut sender) = ([0; 5], 0);
     for (now, facts) in (0..)
         .zip(&truth.seconds)
         .take_while(|(_, own)| !own.has_amnesia)
     {
         while let Some(order) = orders.next_if(|own| own.received <= now) {
             let host = with_label("target", &order.body.target);
+            unshared = unshared.map(|own: Set| own & !host);
+            if order.is_start() {
+                sender = order.monitor;
+                unshared[sender] |= if facts.has_sound_majority { 0 } else { host };
+            }
             held = if order.is_start() {
                 held | host
             } else {
@@ -101,9 +108,10 @@ fn check_coverage(truth: &Truth<'_>, messages: &[Message]) -> Option<Violation> 
             let hidden = with_children(own.maybe_down & *SWITCHES) & !*SWITCHES;
             own.dead & own.watched & own.listed_everywhere & !own.excused & !own.relisted & !hidden
         });
+        let unknown = unshared.iter().fold(0, |all, own| all | own) & !unshared[sender];
         for group in IN_GROUP.iter().filter(|&group| group & steady != 0) {
             let limit = (group.count_ones() * AT_MOST_PERCENT / 100).max(1);
-            if (held & group).count_ones() > limit {
+            if (held & !unknown & group).count_ones() > limit {
                 let text = format!("more than {limit} hosts of a group are restarted");
                 return Some(Promise::RestartLimit.broken(now, text));
             }
