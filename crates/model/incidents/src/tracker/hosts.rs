@@ -128,6 +128,7 @@ impl Hosts {
             }
         }
         sort(&mut touched);
+        sort(&mut up);
         self.troubles.sweep(clock, step.settings.resolve_after);
         let is_recounted = self.count_removed(&up, clock);
 
@@ -135,7 +136,9 @@ impl Hosts {
         self.flaps.retain(|flap| flap.is_relevant(clock));
         for open in &mut ledger.open {
             let is_due = open.next_review.is_some_and(|due| due <= clock);
-            if (is_due || open.has_any(&changed)) && open.headline().is_of_hosts() {
+            // A new host can already be a member, if a peer has named it.
+            let has_news = open.has_any(&changed) || open.has_any(&up);
+            if (is_due || has_news) && open.headline().is_of_hosts() {
                 touched.extend(self.review_incident(step, open, &changed, clock));
             }
             review::note_trace(step, open, clock);
