@@ -137,6 +137,11 @@ fn repeats(truth: &Truth<'_>, earlier: &Alert<'_>, alert: &Alert<'_>) -> bool {
             own.known,
             unlisted,
             own.readdressed & own.maybe_dead,
+            if alert.is_about_a_group() {
+                own.moved
+            } else {
+                0
+            },
         ];
         (
             hosts.map(|set| set & alert.hosts),
