@@ -38,6 +38,8 @@ pub const GATHER_QUIET: Duration = Duration::from_millis(750);
 pub const MAX_GATHER: Duration = Duration::from_secs(4);
 /// The longest wait for the verdicts on silent hosts that share no scope.
 pub const MAX_VERDICT_WAIT: Duration = Duration::from_secs(11);
+/// The longest wait for a monitor's own pings after it has joined its cluster.
+pub const MAX_REJOIN_WAIT: Duration = Duration::from_secs(20);
 
 // What an incident says.
 

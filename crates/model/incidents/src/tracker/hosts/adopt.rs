@@ -17,7 +17,7 @@ use crate::{
     tracker::{
         CATCH_UP, Clock,
         open::OpenIncident,
-        thresholds::{LARGE_OUTAGE, MAX_SKEW, MIN_SHARED_HOSTS, OUTAGE_INTERVALS},
+        thresholds::{LARGE_OUTAGE, MAX_REJOIN_WAIT, MAX_SKEW, MIN_SHARED_HOSTS, OUTAGE_INTERVALS},
     },
 };
 
@@ -48,6 +48,21 @@ impl Assignment<'_> {
         self.hosts.troubles.get(host).is_some_and(|own| {
             own.history.past == Past::Unknown || own.failed.is_some_and(|failed| failed <= watching)
         }) && !self.step.view.is_unannounced_elsewhere(host)
+            && self.hosts.waiting.get(host).is_none_or(|own| !own.is_owed)
+    }
+
+    /// Notes after a start which hosts have not paged. The peers that know may fail at any time.
+    pub fn note_owed(&mut self) {
+        let is_starting = self.ledger.clock < self.ledger.watching + MAX_REJOIN_WAIT;
+        for (&host, own) in self
+            .hosts
+            .waiting
+            .hosts
+            .iter_mut()
+            .take_while(|_| is_starting)
+        {
+            own.is_owed |= self.step.view.is_unannounced_elsewhere(host);
+        }
     }
 
     /// Returns for how long after a page the verdict on a host of its outage can arrive.

@@ -20,6 +20,7 @@ use crate::{
         contract::Standing,
         ledger::Ledger,
         open::{OpenIncident, Subject},
+        thresholds::MAX_REJOIN_WAIT,
     },
 };
 
@@ -78,6 +79,7 @@ impl<'a> Assignment<'a> {
     }
 
     pub fn run(&mut self) {
+        self.note_owed();
         self.adopt_offers();
         self.follow_peers();
         self.join_paged_outages();
@@ -178,7 +180,8 @@ impl<'a> Assignment<'a> {
                     (.., Past::Unknown) => class.policy.critical_after.into(),
                     _ => return Some(gathered),
                 };
-                Some(gathered.max(self.ledger.watching + class.time_to_miss(pings)))
+                let judged = self.ledger.watching + class.time_to_miss(pings);
+                Some(judged.clamp(gathered, gathered + MAX_REJOIN_WAIT))
             }
             _ if own.need == Need::Elastic => None,
             Stage::Gathered => Some(self.now),

@@ -95,6 +95,8 @@ pub(super) struct Candidate {
     pub hold: Clock,
     /// The scope with which it has failed, while it waits for `shared_incident_after`.
     pub shared: Option<Arc<IncidentScope>>,
+    /// Whether another monitor has said that it has not paged yet.
+    pub is_owed: bool,
     /// Whether a broken path explains it.
     is_covered: bool,
 }
@@ -156,6 +158,7 @@ impl Waiting {
                     hold
                 },
                 shared: None,
+                is_owed: false,
                 is_covered: false,
             }
         });
