@@ -2,12 +2,14 @@
 //! another name. Other actions tell a receiver about names, and so must follow each change.
 
 use std::{
+    cell::LazyCell,
     collections::{BTreeSet, HashMap, HashSet},
+    net::IpAddr,
     sync::Arc,
     time::Duration,
 };
 
-use heartprobe_fleet::{Fleet, ServiceId};
+use heartprobe_fleet::{Fleet, ServiceId, TargetId};
 use heartprobe_incidents::register::{ADDRESS_REUSE, REST};
 use heartprobe_live::{events::Subject, overview::Overview};
 use heartprobe_time::Moment;
@@ -23,6 +25,8 @@ pub struct Absences {
     unlisted: HashMap<Subject, Moment>,
     /// The keys under which this monitor lists the hosts of active subjects.
     aliases: HashMap<Subject, u64>,
+    /// The active subjects that this monitor has listed. The register follows their renames.
+    listed: HashSet<Subject>,
 }
 
 /// Returns a subject as it is named on the host with this key.
@@ -37,23 +41,35 @@ fn renamed(subject: &Subject, key: u64, fleet: &Fleet) -> Option<Subject> {
     })
 }
 
+/// Returns the hosts that are in a rule's scope and not up, by their addresses.
+fn failing_hosts(rule: &ActionRule, overview: &Overview<'_>) -> HashMap<IpAddr, Vec<TargetId>> {
+    let (fleet, mut hosts) = (&overview.fleet, HashMap::<_, Vec<_>>::new());
+    for index in overview.not_up() {
+        if let Some(target) = fleet.target(index)
+            && let Some(address) = target.address
+            && rule.scope.contains(fleet, target)
+            && fleet.judges(index)
+        {
+            hosts
+                .entry(address.ip())
+                .or_default()
+                .push(fleet.id_of(target));
+        }
+    }
+    hosts
+}
+
 /// Returns the key of the host for which another monitor has written an order under another name.
 fn find_alias(
     order: &ActionEvent,
-    active: &BTreeSet<Subject>,
-    overview: &Overview<'_>,
+    failing: &HashMap<IpAddr, Vec<TargetId>>,
+    is_free: impl Fn(u64) -> bool,
 ) -> Option<u64> {
-    let (fleet, subject, address) = (&overview.fleet, order.subject(), order.address?);
     // The ports of one machine fail separately, unless it is dead.
     let is_dead = order.service.is_none() && order.to == State::Dead.into();
-    let alike = fleet.iter().filter(|&(index, target)| {
-        target.address.is_some_and(|own| own.ip() == address)
-            && !overview.verdict(index).state().is_up()
-            && fleet.judges(index)
-            && (is_dead || fleet.id_of(target).target == subject.target().target)
-    });
-    let mut keys = alike.map(|(_, target)| fleet.key_of(target));
-    keys.find(|&key| renamed(&subject, key, fleet).is_some_and(|own| !active.contains(&own)))
+    let hosts = failing.get(&order.address?)?.iter();
+    let alike = hosts.filter(|own| is_dead || *own.target == *order.target);
+    alike.map(TargetId::key).find(|&key| is_free(key))
 }
 
 impl Absences {
@@ -71,23 +87,35 @@ impl Absences {
         let aliases = std::mem::take(&mut self.aliases);
         let paging = overview.own.live.incidents.paging.load();
         let (mut held, mut successors) = (HashMap::new(), HashSet::new());
-        for subject in active
-            .iter()
-            .filter(|own| overview.fleet.find(own.target()).is_none())
-        {
+        let (fleet, failing) = (
+            &overview.fleet,
+            LazyCell::new(|| failing_hosts(rule, overview)),
+        );
+        self.listed.retain(|subject| active.contains(subject));
+        for subject in active {
+            if fleet.find(subject.target()).is_some() {
+                self.listed.insert(subject.clone());
+                continue;
+            }
             let since = before.get(subject).copied().unwrap_or(now);
             let moved = paging.moved_to(subject.target().key());
             let mut known = moved.into_iter().chain(aliases.get(subject).copied());
             let key = known
-                .find(|&key| overview.fleet.find_key(key).is_some())
+                .find(|&key| fleet.find_key(key).is_some())
                 .or_else(|| {
-                    let order = orders
-                        .newest(subject)
-                        .filter(|_| now < since + ADDRESS_REUSE);
-                    find_alias(order?, active, overview)
+                    let may_be_foreign =
+                        !self.listed.contains(subject) && now < since + ADDRESS_REUSE;
+                    let is_free = |key| {
+                        renamed(subject, key, fleet).is_some_and(|own| !active.contains(&own))
+                    };
+                    find_alias(
+                        orders.newest(subject).filter(|_| may_be_foreign)?,
+                        &failing,
+                        is_free,
+                    )
                 });
             self.aliases.extend(key.map(|key| (subject.clone(), key)));
-            let Some(next) = key.and_then(|key| renamed(subject, key, &overview.fleet)) else {
+            let Some(next) = key.and_then(|key| renamed(subject, key, fleet)) else {
                 self.unlisted.insert(subject.clone(), since);
                 held.extend(
                     (now < since + REST).then(|| (subject.clone(), subject.target().group.clone())),
