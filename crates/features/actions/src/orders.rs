@@ -56,6 +56,8 @@ pub struct Orders {
     repeats_ends: bool,
     /// Whether another monitor has delivered a message that failed here.
     is_rescued: bool,
+    /// Whether a message has not reached the receiver, and none has succeeded since.
+    has_just_failed: bool,
     /// Whether an action has been decided that is not saved yet.
     has_new_start: bool,
 }
@@ -99,6 +101,7 @@ impl Orders {
             receiver: None,
             repeats_ends: false,
             is_rescued: false,
+            has_just_failed: false,
             has_new_start: false,
         }
     }
@@ -342,12 +345,13 @@ impl Orders {
             if is_unreached && scheduled.orders.newest.incident.is_some() {
                 scheduled.mark_failed();
                 // The messages in the queue would otherwise fail one timeout after the other.
-                if self.receiver.is_some() {
+                if self.receiver.is_some() && std::mem::replace(&mut self.has_just_failed, true) {
                     self.all.values_mut().for_each(ScheduledOrders::mark_failed);
                 }
             }
             return OrderFate::Failed;
         }
+        self.has_just_failed &= result.is_err();
         waiting.pop_front();
         scheduled.attempts = 0;
         scheduled.has_changed = true;

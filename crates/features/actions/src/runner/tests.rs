@@ -346,9 +346,12 @@ fn follower_delivers_the_whole_queue_of_a_leader_that_cannot_reach_the_receiver(
     for failure in [FailureKind::Transient, FailureKind::Gateway] {
         let mut leader = Leader::new(pagerduty("key"));
         leader.show((0..30).map(|host| sized(&host.to_string(), 1)));
-        let first = leader.start(1);
-        leader.finish(&first, Err(failure));
-        assert_eq!(leader.follower().run(20, Ok(())), ["start 1"; 30]);
+        // A single failure leaves the other messages with the leader.
+        for expected in [1, 30] {
+            let message = leader.start(1);
+            leader.finish(&message, Err(failure));
+            assert_eq!(leader.follower().run(20, Ok(())).len(), expected);
+        }
     }
 }
 
