@@ -20,7 +20,9 @@ use std::{
 
 use heartprobe_cluster::outages::OutageBoard;
 use heartprobe_feature::worker::Worker;
-use heartprobe_incidents::{Changes, FleetView as _, Role, Severity, Step, Tracker, text::Locale};
+use heartprobe_incidents::{
+    Changes, FleetView as _, IncidentKind, Role, Severity, Step, Tracker, text::Locale,
+};
 use heartprobe_live::{incidents::archive, snapshot::Live};
 use heartprobe_metrics::{MonitorMetrics, Unfit};
 use heartprobe_os::{
@@ -82,7 +84,12 @@ pub async fn start(
             IncidentStorage::start(folder, readable_by, has_state.then(|| tracker.open()))
         })
         .transpose()?;
-    let gray = GrayFailures::new(paths.unwrap_or_default(), &live, clock::unix_millis());
+    let mut paths = paths.unwrap_or_default();
+    paths.is_loss_reported = tracker
+        .open()
+        .iter()
+        .any(|own| own.headline.kind == IncidentKind::Loss);
+    let gray = GrayFailures::new(paths, &live, clock::unix_millis());
     let driver = IncidentDriver {
         unwatched: Unwatched::new(metrics.clone(), cluster.clone()),
         live,

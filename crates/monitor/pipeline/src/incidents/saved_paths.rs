@@ -20,6 +20,9 @@ pub struct SavedPaths {
     /// When they were read, ms since the Unix epoch.
     time: u64,
     paths: Vec<SavedPath>,
+    /// Whether a loss incident is open, which must not recover only because its pings are old.
+    #[serde(skip)]
+    pub is_loss_reported: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,6 +50,7 @@ impl SavedPaths {
         });
         Self {
             time,
+            is_loss_reported: self.is_loss_reported,
             paths: paths.chain(self.paths.iter().copied()).collect(),
         }
     }
@@ -65,10 +69,13 @@ impl SavedPaths {
                 return is_fresh && may_come;
             };
             // Loss that ended while the monitor was off must not page at its start.
-            let gap = fleet.target(target).map_or(0, |own| {
-                age.saturating_sub(RESTART_TIME)
-                    .div_duration_f64(fleet.class_of(own).interval) as u32
-            });
+            let gap = fleet
+                .target(target)
+                .filter(|_| !self.is_loss_reported)
+                .map_or(0, |own| {
+                    age.saturating_sub(RESTART_TIME)
+                        .div_duration_f64(fleet.class_of(own).interval) as u32
+                });
             let observed = &live.observed;
             observed
                 .target_states
