@@ -93,6 +93,9 @@ fn check_coverage(truth: &Truth<'_>, messages: &[Message]) -> Option<Violation> 
             let host = with_label("target", &order.body.target);
             unshared = unshared.map(|own: Set| own & !host);
             if order.is_start() {
+                if truth.is_calm(before(now, DELIVERY)) {
+                    unshared = [0; 5];
+                }
                 sender = order.monitor;
                 unshared[sender] |= if facts.has_sound_majority { 0 } else { host };
             }
