@@ -24,9 +24,10 @@ const PAGES: &[&str] = &[
     "known-dead",
     "actions",
     "cluster",
+    "history",
     "tokio-rt-worker",
 ];
-const BACKGROUND: &[&str] = &["history", "latency"];
+const BACKGROUND: &[&str] = &["catch-up", "latency"];
 
 /// Returns the name and the nice value of each thread.
 fn niceness(daemon: &Daemon<'_>) -> BTreeSet<(String, i32)> {
