@@ -142,23 +142,43 @@ fn play_timelines(folder: &str, wanted: impl Fn(usize) -> bool) {
 }
 
 #[test]
-fn timelines_of_one_monitor() {
-    play_timelines("alone", |position| position % 2 == 0);
+fn timelines_of_one_monitor_1() {
+    play_timelines("alone", |position| position % 3 == 0);
 }
 
 #[test]
-fn further_timelines_of_one_monitor() {
-    play_timelines("alone", |position| position % 2 == 1);
+fn timelines_of_one_monitor_2() {
+    play_timelines("alone", |position| position % 3 == 1);
 }
 
 #[test]
-fn timelines_of_clusters() {
-    play_timelines("cluster", |position| position % 2 == 0);
+fn timelines_of_one_monitor_3() {
+    play_timelines("alone", |position| position % 3 == 2);
 }
 
 #[test]
-fn further_timelines_of_clusters() {
-    play_timelines("cluster", |position| position % 2 == 1);
+fn timelines_of_clusters_1() {
+    play_timelines("cluster", |position| position % 5 == 0);
+}
+
+#[test]
+fn timelines_of_clusters_2() {
+    play_timelines("cluster", |position| position % 5 == 1);
+}
+
+#[test]
+fn timelines_of_clusters_3() {
+    play_timelines("cluster", |position| position % 5 == 2);
+}
+
+#[test]
+fn timelines_of_clusters_4() {
+    play_timelines("cluster", |position| position % 5 == 3);
+}
+
+#[test]
+fn timelines_of_clusters_5() {
+    play_timelines("cluster", |position| position % 5 == 4);
 }
 
 /// The seed decides whether the kill comes before or after each write that follows the page.
