@@ -122,18 +122,25 @@ async fn elect_by_gossip(
     sender: watch::Sender<Leadership>,
     mut resigned: oneshot::Receiver<()>,
 ) {
+    let mut able_since = None;
     loop {
         supervisor::progress();
-        let leader = elect(&members.borrow_and_update(), &names);
+        let (members_now, now) = (members.borrow_and_update().clone(), clock::boot_time());
+        let leader = elect(&members_now, &names);
+        able_since = (able(&members_now).contains(own)).then(|| able_since.unwrap_or(now));
+        // Monitors that recover together would each lead until they hear of the others.
+        let must_wait = able_since.is_some_and(|since| now < since + CHECK_INTERVAL);
         let name = leader.map(|leader| names[leader].clone());
         let leadership = match name {
             Some(name) if leader == Some(own) => {
-                let until = clock::boot_time() + SILENCE;
+                let until = now + SILENCE;
                 Leadership::own(name, Term { token: None, until })
             }
             name => Leadership::of(name),
         };
-        set(&sender, leadership, &members.borrow().clone(), &names, own);
+        if !(must_wait && leader == Some(own)) {
+            set(&sender, leadership, &members_now, &names, own);
+        }
         tokio::select! {
             _ = &mut resigned => break,
             () = sleep(CHECK_INTERVAL) => {}
