@@ -32,7 +32,12 @@ fn reported_half(headline: &Headline) -> bool {
 impl Assignment<'_> {
     /// The contract's second exception: returns whether a host failed in time to belong to a page.
     fn failed_with(&self, headline: &Headline, opened: Clock, host: TargetIndex) -> bool {
-        let intervals = if reported_half(headline) {
+        // When a shard fails over, the hosts behind a parent get their verdicts at different times.
+        let is_cut_off = || {
+            matches!(headline.scope, IncidentScope::Parent(_))
+                && self.dead_parent(&Topic::of(headline), &[host]).is_some()
+        };
+        let intervals = if reported_half(headline) || is_cut_off() {
             OUTAGE_INTERVALS
         } else {
             // A large outage strains the monitor, and an excused ping dates a failure too late.
