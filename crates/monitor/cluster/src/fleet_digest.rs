@@ -44,6 +44,10 @@ impl FleetDigest {
         group.sum = group.sum.wrapping_add(sum);
     }
 
+    pub(crate) fn group(&self, name: &str) -> Option<GroupDigest> {
+        self.0.get(name).copied()
+    }
+
     /// Returns how many targets a group has.
     pub fn targets(&self, group: &str) -> u32 {
         self.0.get(group).map_or(0, |own| own.targets)

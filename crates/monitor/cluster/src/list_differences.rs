@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use heartprobe_fleet::GroupDigest;
 use heartprobe_time::Moment;
 
 use super::members::{MemberSet, MemberStatus};
@@ -34,10 +35,46 @@ pub fn by_group(members: &[MemberStatus], own: usize) -> BTreeMap<Arc<str>, Vec<
     groups
 }
 
+/// The history of one peer's difference in one group.
+#[derive(Clone, Copy, Debug)]
+struct Difference {
+    since: Moment,
+    ours: Option<GroupDigest>,
+    theirs: Option<GroupDigest>,
+    /// When the peer's list last changed, and how often this monitor's list has changed since.
+    updated: Moment,
+    missed_updates: u32,
+}
+
+impl Difference {
+    const fn new([ours, theirs]: [Option<GroupDigest>; 2], now: Moment) -> Self {
+        Self {
+            since: now,
+            ours,
+            theirs,
+            updated: now,
+            missed_updates: 0,
+        }
+    }
+
+    fn observe(&mut self, [ours, theirs]: [Option<GroupDigest>; 2], now: Moment) {
+        self.missed_updates += u32::from(ours != self.ours);
+        if theirs != self.theirs {
+            (self.updated, self.missed_updates) = (now, 0);
+        }
+        (self.ours, self.theirs) = (ours, theirs);
+    }
+
+    /// A peer that merely refreshes at other times misses at most one update.
+    fn is_stale(&self, now: Moment) -> bool {
+        self.missed_updates > 1 && now >= self.updated + LARGE_DELAY
+    }
+}
+
 /// The differences over time, by group and monitor.
 #[derive(Debug, Default)]
 pub struct ListDifferences {
-    since: BTreeMap<(Arc<str>, usize), Moment>,
+    current: BTreeMap<(Arc<str>, usize), Difference>,
     covered_until: BTreeMap<(Arc<str>, usize), Moment>,
 }
 
@@ -50,7 +87,7 @@ impl ListDifferences {
         now: Moment,
     ) -> BTreeMap<Arc<str>, MemberSet> {
         let (before, heard) = (
-            std::mem::take(&mut self.since),
+            std::mem::take(&mut self.current),
             members.iter().filter(|member| member.is_heard()).count(),
         );
         let fleet = members[own].fleet.clone().unwrap_or_default();
@@ -63,20 +100,32 @@ impl ListDifferences {
         let mut total = 0;
         for (group, peers) in groups {
             total += size(&group);
-            // Only a majority is known to have the capacity for more.
-            let is_majority = heard - peers.len() > members.len() / 2;
-            let delay = if total <= SMALL_GROUPS {
-                Some(SMALL_DELAY)
-            } else {
-                is_majority.then_some(LARGE_DELAY)
+            let observe = |peer: usize| {
+                let key = (group.clone(), peer);
+                let lists = [own, peer].map(|member| members[member].fleet.as_ref()?.group(&group));
+                let known = before.get(&key).copied();
+                let mut difference = known.unwrap_or(Difference::new(lists, now));
+                difference.observe(lists, now);
+                (key, difference)
             };
-            for key in peers.into_iter().map(|peer| (group.clone(), peer)) {
-                let since = before.get(&key).copied().unwrap_or(now);
-                if delay.is_some_and(|delay| now >= since + delay) {
+            let peers: Vec<_> = peers.into_iter().map(observe).collect();
+            // Only a majority is known to have the capacity for more.
+            let leaves_majority = |excluded: usize| heard - excluded > members.len() / 2;
+            let stale = peers.iter().filter(|(_, own)| own.is_stale(now)).count();
+            for (key, difference) in &peers {
+                let is_due = if total <= SMALL_GROUPS {
+                    now >= difference.since + SMALL_DELAY
+                } else if leaves_majority(peers.len()) {
+                    now >= difference.since + LARGE_DELAY
+                } else {
+                    // In a group that changes constantly, even sound monitors never agree.
+                    difference.is_stale(now) && leaves_majority(stale)
+                };
+                if is_due {
                     self.covered_until.insert(key.clone(), now + OVERLAP);
                 }
-                self.since.insert(key, since);
             }
+            self.current.extend(peers);
         }
         self.covered_until.retain(|_, until| now < *until);
         let mut groups: BTreeMap<_, MemberSet> = BTreeMap::new();
@@ -90,8 +139,6 @@ impl ListDifferences {
 
 #[test]
 fn large_group_moves_late_and_only_to_a_majority() {
-    use heartprobe_fleet::GroupDigest;
-
     let covered = |targets, own, seconds| {
         let members = [1, 1, 2].map(|sum| MemberStatus {
             stream: super::members::VoteStream::Heard,
@@ -117,10 +164,7 @@ fn large_group_moves_late_and_only_to_a_majority() {
 
 #[test]
 fn groups_that_do_not_fit_into_the_digest_move_together() {
-    use heartprobe_fleet::{
-        GroupDigest,
-        shares::{Assignment, TargetShare},
-    };
+    use heartprobe_fleet::shares::{Assignment, TargetShare};
 
     let names: Vec<_> = (0..4_000).map(|group| format!("rack-{group:04}")).collect();
     let members = |names: &[String]| {
@@ -146,4 +190,34 @@ fn groups_that_do_not_fit_into_the_digest_move_together() {
     }
     let moves = ["rack-0000", "rack-3999"].map(|group| share.of_group(group).is_some());
     assert_eq!(moves, [false, true]);
+}
+
+#[test]
+fn large_group_that_changes_constantly_leaves_only_a_stale_monitor() {
+    // Each monitor gets another list at each refresh. Returns when which peers are first covered.
+    let takeover = |own, refresh_intervals: [u64; 3]| {
+        let mut differences = ListDifferences::default();
+        (0..1_200).find_map(|second| {
+            let members = [0, 1, 2].map(|member: usize| {
+                let refreshes = (second + 7 * member as u64) / refresh_intervals[member];
+                let (targets, sum) = (50_000, 3 * refreshes + member as u64);
+                let fleet = [("web", GroupDigest { targets, sum })];
+                MemberStatus {
+                    stream: super::members::VoteStream::Heard,
+                    fleet: Some(super::fleet_digest::FleetDigest::new(fleet).into()),
+                    ..MemberStatus::default()
+                }
+            });
+            let now = Moment(0) + Duration::from_secs(second);
+            let peers = differences.update(&members, own, now).remove("web")?;
+            Some((second, peers.iter().collect::<Vec<_>>()))
+        })
+    };
+    let never = u64::MAX;
+    assert_eq!(takeover(0, [30, 30, never]), Some((120, vec![2])));
+    assert_eq!(takeover(1, [30, 30, never]), Some((120, vec![2])));
+    assert_eq!(takeover(2, [30, 30, never]), None);
+    assert_eq!(takeover(0, [300, 300, never]), Some((600, vec![2])));
+    assert_eq!(takeover(0, [300; 3]), None);
+    assert_eq!(takeover(0, [30, never, never]), None);
 }
