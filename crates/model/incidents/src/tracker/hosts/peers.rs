@@ -160,6 +160,28 @@ impl Hosts {
         }) && self.reaches(headline, host)
     }
 
+    /// Returns how many members may be the `missing` hosts under other names. Only two addresses
+    /// can tell hosts apart, and an unresolved host has none.
+    fn possible_twins(&self, open: &OpenIncident, missing: &Missing) -> usize {
+        let source = missing.unlisted.first().and_then(|&key| {
+            missing.sources.iter().find_map(|theirs| {
+                let (_, address) = theirs.affected.iter().find(|own| own.0 == key)?;
+                Some((theirs, address.is_none()))
+            })
+        });
+        let Some((theirs, is_unresolved)) = source else {
+            return 0;
+        };
+        let affected = theirs.affected.iter().map(|own| own.0);
+        let named: HashSet<_> = affected.chain(theirs.well.iter().copied()).collect();
+        let twins = open.hosts().filter(|&(host, own)| {
+            own.is_affected
+                && !named.contains(&own.key)
+                && (is_unresolved || self.address(host).is_none())
+        });
+        twins.count()
+    }
+
     fn missing(
         &self,
         step: &Step<'_>,
@@ -227,6 +249,10 @@ impl Hosts {
             missing
                 .unlisted
                 .retain(|&key| !open.members.contains_key(&Subject::Key(key)));
+            let twins = self.possible_twins(open, &missing);
+            missing
+                .unlisted
+                .truncate(missing.unlisted.len().saturating_sub(twins));
             let unnamed = open
                 .members
                 .range(Subject::Key(0)..)
