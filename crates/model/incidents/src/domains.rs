@@ -225,6 +225,12 @@ impl Domains {
         }
     }
 
+    /// Returns a test for whether a host is in a scope.
+    pub(crate) fn scope_filter(&self, scope: &IncidentScope) -> impl Fn(TargetIndex) -> bool {
+        let (is_unbounded, extent) = (scope.is_unbounded(), self.extent(scope));
+        move |host| is_unbounded || self.contains(&extent, host)
+    }
+
     /// Returns the labels that all hosts of a scope have.
     pub(crate) fn shared_labels(&self, extent: &Extent) -> BTreeMap<String, String> {
         self.labels_of(&self.hosts_of(extent))

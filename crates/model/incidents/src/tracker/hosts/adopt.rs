@@ -186,11 +186,6 @@ impl Assignment<'_> {
     /// Pages at once for the parents that died in an outage which has just paged, but lack the labels
     /// of its alert. Their hosts have joined it, so rule 3 no longer counts these.
     pub fn late_parents(&self, hosts: &[TargetIndex]) -> Vec<Decision> {
-        // The parent may have another owner than the page.
-        let is_in_scope = |page: &Headline, host| {
-            let domains = self.domains();
-            page.scope.is_unbounded() || domains.contains(&domains.extent(&page.scope), host)
-        };
         let is_late = |&&host: &&TargetIndex| {
             self.hosts
                 .waiting
@@ -206,7 +201,8 @@ impl Assignment<'_> {
                             && page.pattern == Pattern::Outage
                             && reported_half(page)
                             && !self.hosts.has_labels(page, host)
-                            && is_in_scope(page, host)
+                            // The parent may have another owner than the page.
+                            && self.domains().scope_filter(&page.scope)(host)
                     })
         };
         let late: Vec<_> = hosts.iter().filter(is_late).copied().collect();

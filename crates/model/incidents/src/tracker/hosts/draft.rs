@@ -276,10 +276,10 @@ impl Assignment<'_> {
             }
         } else {
             let domains = self.domains();
-            let extent = domains.extent(&own.scope);
+            let is_in_scope = domains.scope_filter(&own.scope);
             let others = self.hosts.troubles.iter().filter(|&(host, trouble)| {
                 (trouble.is_out() || census.standing(host) == Announced || has(&whole.hosts, host))
-                    && (own.scope.is_unbounded() || domains.contains(&extent, host))
+                    && is_in_scope(host)
                     && !has(&own.hosts, host)
             });
             let removed = (whole.removed.len() - own.removed.len()) as u32;

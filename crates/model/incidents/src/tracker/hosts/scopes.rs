@@ -19,11 +19,9 @@ impl Assignment<'_> {
     /// Returns the hosts that are in an incident's scope, and that it reaches.
     pub fn within(&self, headline: &Headline, hosts: &[TargetIndex]) -> Vec<TargetIndex> {
         let domains = self.domains();
-        let extent = domains.extent(&headline.scope);
-        let is_within = |&host: &TargetIndex| {
-            (headline.scope.is_unbounded() || domains.contains(&extent, host))
-                && self.hosts.reaches(headline, host)
-        };
+        let is_in_scope = domains.scope_filter(&headline.scope);
+        let is_within =
+            |&host: &TargetIndex| is_in_scope(host) && self.hosts.reaches(headline, host);
         hosts.iter().copied().filter(is_within).collect()
     }
 
