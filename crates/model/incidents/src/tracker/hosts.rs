@@ -137,8 +137,8 @@ impl Hosts {
         for open in &mut ledger.open {
             let is_due = open.next_review.is_some_and(|due| due <= clock);
             // A new host can already be a member, if a peer has named it.
-            let has_news = open.has_any(&changed) || open.has_any(&up);
-            if (is_due || has_news) && open.headline().is_of_hosts() {
+            let has_news = || open.has_any(&changed) || open.has_any(&up);
+            if open.headline().is_of_hosts() && (is_due || has_news()) {
                 touched.extend(self.review_incident(step, open, &changed, clock));
             }
             review::note_trace(step, open, clock);
