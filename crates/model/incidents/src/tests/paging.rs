@@ -411,5 +411,5 @@ fn large_page_covers_the_hosts_whose_first_miss_was_excused() {
     };
     let (paged, _) = with_rest_at(DAY);
     assert_eq!(with_rest_at(paged - 1), (paged, 1));
-    assert!(with_rest_at(paged + 7).1 > 1, "a later outage pages");
+    assert_eq!(with_rest_at(paged + 7), (paged, 2));
 }
