@@ -13,7 +13,7 @@ use super::{
     waiting::{Need, Stage, Topic},
 };
 use crate::{
-    Headline, IncidentKind, IncidentScope, Pattern, Rule, ServiceFault,
+    Headline, IncidentKind, IncidentScope, Pattern, Role, Rule, ServiceFault,
     tracker::{
         CATCH_UP, Clock,
         open::OpenIncident,
@@ -32,12 +32,7 @@ fn reported_half(headline: &Headline) -> bool {
 impl Assignment<'_> {
     /// The contract's second exception: returns whether a host failed in time to belong to a page.
     fn failed_with(&self, headline: &Headline, opened: Clock, host: TargetIndex) -> bool {
-        // When a shard fails over, the hosts behind a parent get their verdicts at different times.
-        let is_cut_off = || {
-            matches!(headline.scope, IncidentScope::Parent(_))
-                && self.dead_parent(&Topic::of(headline), &[host]).is_some()
-        };
-        let intervals = if reported_half(headline) || is_cut_off() {
+        let intervals = if reported_half(headline) || self.is_cut_off(headline, opened, host) {
             OUTAGE_INTERVALS
         } else {
             // A large outage strains the monitor, and an excused ping dates a failure too late.
@@ -45,6 +40,19 @@ impl Assignment<'_> {
         };
         let failed = self.hosts.troubles.get(host).and_then(|own| own.failed);
         failed.is_none_or(|failed| failed <= opened + interval_of(self.fleet(), host) * intervals)
+    }
+
+    /// Returns whether a page reported the death of a host's parent. When a shard fails over, the
+    /// hosts behind it get their verdicts late. A parent that died long ago may only ignore pings.
+    fn is_cut_off(&self, headline: &Headline, opened: Clock, host: TargetIndex) -> bool {
+        let has_just_died = |(parent, _)| {
+            let failed = self.hosts.troubles.get(parent).and_then(|own| own.failed);
+            let window = interval_of(self.fleet(), parent) * OUTAGE_INTERVALS;
+            failed.is_some_and(|failed| opened <= failed + window)
+        };
+        self.step.role != Role::Alone
+            && matches!(headline.scope, IncidentScope::Parent(_))
+            && (self.dead_parent(&Topic::of(headline), &[host])).is_some_and(has_just_died)
     }
 
     /// Returns whether a host may have failed, and paged, while this monitor was not watching.
@@ -201,7 +209,7 @@ impl Assignment<'_> {
                             && page.pattern == Pattern::Outage
                             && reported_half(page)
                             && !self.hosts.has_labels(page, host)
-                            // The parent may have another owner than the page.
+                            // `within` would miss a parent of another owner.
                             && self.domains().scope_filter(&page.scope)(host)
                     })
         };
