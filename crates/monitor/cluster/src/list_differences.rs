@@ -41,9 +41,8 @@ struct Difference {
     since: Moment,
     ours: Option<GroupDigest>,
     theirs: Option<GroupDigest>,
-    /// When the peer's list last changed, and how often this monitor's list has changed since.
-    updated: Moment,
-    missed_updates: u32,
+    /// The first and the last change of this monitor's list since the peer's list has changed.
+    missed: Option<(Moment, Moment)>,
 }
 
 impl Difference {
@@ -52,22 +51,23 @@ impl Difference {
             since: now,
             ours,
             theirs,
-            updated: now,
-            missed_updates: 0,
+            missed: None,
         }
     }
 
     fn observe(&mut self, [ours, theirs]: [Option<GroupDigest>; 2], now: Moment) {
-        self.missed_updates += u32::from(ours != self.ours);
         if theirs != self.theirs {
-            (self.updated, self.missed_updates) = (now, 0);
+            self.missed = None;
+        } else if ours != self.ours {
+            self.missed.get_or_insert((now, now)).1 = now;
         }
         (self.ours, self.theirs) = (ours, theirs);
     }
 
-    /// A peer that merely refreshes at other times misses at most one update.
-    fn is_stale(&self, now: Moment) -> bool {
-        self.missed_updates > 1 && now >= self.updated + LARGE_DELAY
+    /// A peer that merely refreshes at other times misses only one refresh.
+    fn is_stale(&self) -> bool {
+        self.missed
+            .is_some_and(|(first, last)| last >= first + LARGE_DELAY)
     }
 }
 
@@ -111,7 +111,7 @@ impl ListDifferences {
             let peers: Vec<_> = peers.into_iter().map(observe).collect();
             // Only a majority is known to have the capacity for more.
             let leaves_majority = |excluded: usize| heard - excluded > members.len() / 2;
-            let stale = peers.iter().filter(|(_, own)| own.is_stale(now)).count();
+            let stale = peers.iter().filter(|peer| peer.1.is_stale()).count();
             for (key, difference) in &peers {
                 let is_due = if total <= SMALL_GROUPS {
                     now >= difference.since + SMALL_DELAY
@@ -119,7 +119,7 @@ impl ListDifferences {
                     now >= difference.since + LARGE_DELAY
                 } else {
                     // In a group that changes constantly, even sound monitors never agree.
-                    difference.is_stale(now) && leaves_majority(stale)
+                    difference.is_stale() && leaves_majority(stale)
                 };
                 if is_due {
                     self.covered_until.insert(key.clone(), now + OVERLAP);
@@ -199,8 +199,10 @@ fn large_group_that_changes_constantly_leaves_only_a_stale_monitor() {
         let mut differences = ListDifferences::default();
         (0..1_200).find_map(|second| {
             let members = [0, 1, 2].map(|member: usize| {
-                let refreshes = (second + 7 * member as u64) / refresh_intervals[member];
-                let (targets, sum) = (50_000, 3 * refreshes + member as u64);
+                // Two sources answer a few seconds apart.
+                let time = second + 100 * member as u64;
+                let refreshes = [time, time + 3].map(|time| time / refresh_intervals[member]);
+                let (targets, sum) = (50_000, 3 * (refreshes[0] + refreshes[1]) + member as u64);
                 let fleet = [("web", GroupDigest { targets, sum })];
                 MemberStatus {
                     stream: super::members::VoteStream::Heard,
@@ -214,10 +216,10 @@ fn large_group_that_changes_constantly_leaves_only_a_stale_monitor() {
         })
     };
     let never = u64::MAX;
-    assert_eq!(takeover(0, [30, 30, never]), Some((120, vec![2])));
-    assert_eq!(takeover(1, [30, 30, never]), Some((120, vec![2])));
+    assert_eq!(takeover(0, [30, 30, never]), Some((147, vec![2])));
+    assert_eq!(takeover(1, [30, 30, never]), Some((137, vec![2])));
     assert_eq!(takeover(2, [30, 30, never]), None);
-    assert_eq!(takeover(0, [300, 300, never]), Some((600, vec![2])));
+    assert_eq!(takeover(0, [300, 300, never]), Some((597, vec![2])));
     assert_eq!(takeover(0, [300; 3]), None);
     assert_eq!(takeover(0, [30, never, never]), None);
 }
