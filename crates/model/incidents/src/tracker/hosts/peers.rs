@@ -160,8 +160,8 @@ impl Hosts {
         }) && self.reaches(headline, host)
     }
 
-    /// Returns how many members may be the `missing` hosts under other names. Only two addresses
-    /// can tell hosts apart, and an unresolved host has none.
+    /// Returns how many members may be the `missing` hosts under other names. Hosts can be told
+    /// apart only if both have an address.
     fn possible_twins(&self, open: &OpenIncident, missing: &Missing) -> usize {
         let source = missing.unlisted.first().and_then(|&key| {
             missing.sources.iter().find_map(|theirs| {
@@ -169,7 +169,7 @@ impl Hosts {
                 Some((theirs, address.is_none()))
             })
         });
-        let Some((theirs, is_unresolved)) = source else {
+        let Some((theirs, is_unresolved)) = source.filter(|own| !own.0.is_truncated) else {
             return 0;
         };
         let affected = theirs.affected.iter().map(|own| own.0);
@@ -244,12 +244,16 @@ impl Hosts {
                 missing.unlisted.push(key);
             }
         }
+        let mut lacks_group = false;
         if let Some(open) = open {
             missing.listed.retain(|&host| open.member(host).is_none());
             missing
                 .unlisted
                 .retain(|&key| !open.members.contains_key(&Subject::Key(key)));
             let twins = self.possible_twins(open, &missing);
+            // Rules select by group, and a twin may be another host after all.
+            let mut groups = missing.sources.iter().flat_map(|theirs| &theirs.groups);
+            lacks_group = twins > 0 && groups.any(|own| !open.incident.groups.contains(own));
             missing
                 .unlisted
                 .truncate(missing.unlisted.len().saturating_sub(twins));
@@ -262,8 +266,8 @@ impl Hosts {
                 .extend(unnamed.map(|(_, own)| own.key).take(missing.unlisted.len()));
         }
         sort(&mut missing.listed);
-        (missing.listed.len() + missing.unlisted.len() + missing.replaced.len() > 0)
-            .then_some(missing)
+        let changes = missing.listed.len() + missing.unlisted.len() + missing.replaced.len();
+        (changes > 0 || lacks_group).then_some(missing)
     }
 }
 
