@@ -56,10 +56,15 @@ pub struct Orders {
     repeats_ends: bool,
     /// Whether another monitor has delivered a message that failed here.
     is_rescued: bool,
-    /// Whether a message has not reached the receiver, and none has succeeded since.
-    has_just_failed: bool,
+    /// How many messages have not reached the receiver since the last success.
+    failures: u32,
     /// Whether an action has been decided that is not saved yet.
     has_new_start: bool,
+}
+
+/// A receiver that throttles this monitor has been reached.
+const fn is_unreached(result: Result<(), FailureKind>) -> bool {
+    matches!(result, Err(FailureKind::Transient | FailureKind::Gateway))
 }
 
 /// What became of an order.
@@ -101,7 +106,7 @@ impl Orders {
             receiver: None,
             repeats_ends: false,
             is_rescued: false,
-            has_just_failed: false,
+            failures: 0,
             has_new_start: false,
         }
     }
@@ -299,6 +304,14 @@ impl Orders {
         due.map(ScheduledOrders::urgency).min()
     }
 
+    /// Counts the result of a message once, however many orders it joins.
+    pub fn count_message(&mut self, result: Result<(), FailureKind>) {
+        self.failures = match result {
+            Ok(()) => 0,
+            Err(_) => self.failures.saturating_add(is_unreached(result).into()),
+        };
+    }
+
     /// Notes at `now` how the order for a target ended. An order that still holds is repeated after `repeat`. `jitter`, from 0
     /// to 1, spreads attempts, so that a receiver that recovers is not flooded.
     pub fn finish(
@@ -340,18 +353,15 @@ impl Orders {
             let longest = repeat.unwrap_or(LONGEST_RETRY).min(LONGEST_RETRY);
             scheduled.attempts += 1;
             scheduled.due = after(doubled.min(longest).mul_f64(0.5 + jitter / 2.0));
-            // A receiver that throttles this monitor has been reached.
-            let is_unreached = matches!(result, Err(FailureKind::Transient | FailureKind::Gateway));
-            if is_unreached && scheduled.orders.newest.incident.is_some() {
+            if is_unreached(result) && scheduled.orders.newest.incident.is_some() {
                 scheduled.mark_failed();
                 // The messages in the queue would otherwise fail one timeout after the other.
-                if self.receiver.is_some() && std::mem::replace(&mut self.has_just_failed, true) {
+                if self.receiver.is_some() && self.failures > 1 {
                     self.all.values_mut().for_each(ScheduledOrders::mark_failed);
                 }
             }
             return OrderFate::Failed;
         }
-        self.has_just_failed &= result.is_err();
         waiting.pop_front();
         scheduled.attempts = 0;
         scheduled.has_changed = true;

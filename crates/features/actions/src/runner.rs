@@ -440,6 +440,7 @@ impl RuleRunner {
         self.running -= 1;
         let result = result.map_err(|kind| self.backup.classify(kind));
         let repeat = self.rule.repeat.filter(|_| !self.rule.dry_run);
+        self.orders.count_message(result);
         let finish = |subject| self.orders.finish(subject, result, repeat, jitter, now);
         let fates = subjects.iter().map(finish).collect();
         self.share(now);

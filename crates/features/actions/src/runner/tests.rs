@@ -342,6 +342,17 @@ fn follower_leaves_a_slow_receiver_to_the_leader_and_delivers_what_failed() {
 }
 
 #[test]
+fn one_failed_message_with_several_incidents_leaves_the_queue_with_the_leader() {
+    let mut leader = Leader::new(MessageFormat::Slack);
+    leader.show((0..200).map(|host| sized(&host.to_string(), 1)));
+    let message = leader.start(1);
+    let joined = message[0].len();
+    assert!((2..200).contains(&joined), "{joined}");
+    leader.finish(&message, Err(FailureKind::Transient));
+    assert_eq!(leader.follower().run(20, Ok(())).len(), joined);
+}
+
+#[test]
 fn follower_delivers_the_whole_queue_of_a_leader_that_cannot_reach_the_receiver() {
     for failure in [FailureKind::Transient, FailureKind::Gateway] {
         let mut leader = Leader::new(pagerduty("key"));
