@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
-use heartprobe_fleet::{Fleet, UnreadList};
+use heartprobe_fleet::{Class, Fleet, TargetId, UnreadList};
+use probe_common::index::ClassIndex;
 
 use super::{
     fleet::{fleet, rack, site},
+    routine::changed,
     world::World,
 };
 use crate::{IncidentKind, Severity, SeverityRule};
@@ -132,6 +134,34 @@ fn switch_with_a_single_host_is_one_incident() {
     world.kill(20..22);
     world.run(22);
     assert_eq!(world.paged(), ["parent=all/20"]);
+}
+
+#[test]
+fn small_page_covers_late_verdicts_only_behind_a_parent_that_has_just_died() {
+    let behind = |first| (first..3_000).step_by(28);
+    let fleet = changed(&fleet(3_000, false), |fleet| {
+        let (group, target) = ("all".into(), "0".into());
+        fleet.classes.push(Class {
+            parents: [TargetId { group, target }].into(),
+            ..Class::default()
+        });
+        for host in (7..3_000).step_by(7) {
+            fleet.targets[host].as_mut().unwrap().class = ClassIndex(1);
+        }
+    });
+    let pages = |seconds_since_parent| {
+        let mut world = World::new(fleet.clone(), 3);
+        world.kill([0]);
+        world.run(seconds_since_parent);
+        world.kill(behind(7));
+        world.run(30);
+        world.kill([14, 21, 28].into_iter().flat_map(behind));
+        world.run(60);
+        world.paged()
+    };
+    assert_eq!(pages(0), ["parent=all/0"]);
+    // This parent only ignores pings, since its hosts went on answering.
+    assert_eq!(pages(600), ["target=all/0", "parent=all/0", "parent=all/0"]);
 }
 
 #[test]
