@@ -2,7 +2,7 @@
 //! those about hosts.
 
 use std::{
-    collections::HashMap,
+    collections::{HashMap, HashSet},
     time::{Duration, SystemTime},
 };
 
@@ -173,7 +173,7 @@ impl Notices {
             .format()
             .is_none_or(MessageFormat::takes_updates);
         let mut watches = std::mem::take(&mut self.open);
-        let mut due = Vec::new();
+        let (mut due, mut deferred) = (Vec::new(), HashSet::new());
         for incident in incidents
             .open
             .iter()
@@ -194,7 +194,12 @@ impl Notices {
                 .wait
                 .max(RACE * u32::from(incident.headline.is_of_follower));
             let update = match orders.newest(&subject) {
-                None => (affected > 0 && has_passed(watch.first_seen, wait)).then_some(false),
+                None if affected == 0 => None,
+                None if has_passed(watch.first_seen, wait) => Some(false),
+                None => {
+                    deferred.insert(id);
+                    None
+                }
                 Some(_) if orders.is_owed(&subject) => (affected > 0).then_some(false),
                 Some(ActionEvent {
                     action: ActionPhase::Start,
@@ -234,6 +239,12 @@ impl Notices {
             let id = &told.report.id;
             match incidents.find(id) {
                 Some(incident) if incident.headline.ended.is_none() => {}
+                // Hosts that are still down must have an open alert at all times.
+                Some(ended)
+                    if ended
+                        .successors
+                        .iter()
+                        .any(|own| deferred.contains(&own.id)) => {}
                 Some(ended) => due.push(incident_event(
                     &rule.name,
                     ActionPhase::End,
