@@ -173,7 +173,7 @@ impl Notices {
             .format()
             .is_none_or(MessageFormat::takes_updates);
         let mut watches = std::mem::take(&mut self.open);
-        let (mut due, mut deferred) = (Vec::new(), HashSet::new());
+        let (mut due, mut racing) = (Vec::new(), HashSet::new());
         for incident in incidents
             .open
             .iter()
@@ -197,7 +197,9 @@ impl Notices {
                 None if affected == 0 => None,
                 None if has_passed(watch.first_seen, wait) => Some(false),
                 None => {
-                    deferred.insert(id);
+                    if rule.wait.is_zero() {
+                        racing.insert(incident.headline.scope_text());
+                    }
                     None
                 }
                 Some(_) if orders.is_owed(&subject) => (affected > 0).then_some(false),
@@ -239,12 +241,12 @@ impl Notices {
             let id = &told.report.id;
             match incidents.find(id) {
                 Some(incident) if incident.headline.ended.is_none() => {}
-                // Hosts that are still down must have an open alert at all times.
+                // The page for the hosts that are still down goes first. Twins share their scope.
                 Some(ended)
                     if ended
                         .successors
                         .iter()
-                        .any(|own| deferred.contains(&own.id)) => {}
+                        .any(|own| racing.contains(&own.scope)) => {}
                 Some(ended) => due.push(incident_event(
                     &rule.name,
                     ActionPhase::End,
@@ -370,6 +372,28 @@ mod tests {
         assert!(trial.run(300).is_empty());
         trial.board = IncidentBoard::default();
         assert_eq!(trial.run(70), ["end 20"]);
+    }
+
+    #[test]
+    fn end_waits_for_the_page_of_a_followers_successor_but_not_for_the_rules_duration() {
+        let messages = |wait| {
+            let mut trial = Trial::new();
+            trial.rule.wait = Duration::from_secs(wait);
+            trial.show(20);
+            trial.run(20);
+            let (mut ended, mut next) = (incident("a"), incident("b"));
+            (ended.affected, ended.headline.ended) = (0, Some(1));
+            (next.affected, next.headline.is_of_follower) = (1, true);
+            ended.successors.push(heartprobe_incidents::Reference {
+                id: "twin-of-b".into(),
+                scope: next.headline.scope_text(),
+                kind: None,
+            });
+            trial.board.publish(vec![next.into()], vec![ended.into()]);
+            [trial.run(2).join(", "), trial.run(20).join(", ")]
+        };
+        assert_eq!(messages(0), ["", "start 1, end 0"]);
+        assert_eq!(messages(10), ["end 0", "start 1"]);
     }
 
     #[test]
