@@ -307,7 +307,7 @@ impl Orders {
     /// Counts the result of a message once, however many orders it joins.
     pub fn count_message(&mut self, result: Result<(), FailureKind>) {
         self.failures = match result {
-            Ok(()) => 0,
+            Ok(()) | Err(FailureKind::Partial) => 0,
             Err(_) => self.failures.saturating_add(is_unreached(result).into()),
         };
     }
