@@ -281,12 +281,12 @@ fn upgrade_and_rollback_during_an_outage_repeat_and_hide_nothing() {
     trial.kill(vec![host(0, 1)], &scope, |trial| {
         trial.install(0, Version::New);
     });
+    // The old followers open this ticket first, because they have run for longer.
+    trial.until_done("start unwatched=".to_owned());
     trial.install(1, Version::New);
     trial.install(2, Version::New);
     trial.expect_queued_page("rack=r1");
-    for kind in ["certificate", "unwatched"] {
-        trial.until_done(format!("start {kind}="));
-    }
+    trial.until_done("start certificate=".to_owned());
     trial.until_archived(5, 5);
     trial.until("the archive has the unreachable host", || {
         let sql = "SELECT count(*) FROM heartprobe.outages WHERE group_name = 'lost'";

@@ -15,7 +15,7 @@ use super::{
     waiting::{Need, Stage, Topic},
 };
 use crate::{
-    IncidentKind, IncidentScope, Rule, Symptom, text,
+    Headline, IncidentKind, IncidentScope, Pattern, Rule, Symptom, text,
     tracker::{Clock, contract::Standing, open::OpenIncident},
 };
 
@@ -41,6 +41,16 @@ impl Assignment<'_> {
         }
         let mut draft = self.draft(&own);
         let cause = draft.service.take().unwrap_or_default();
+        // Release 0.4.0 announces this ticket as a finding, without a pattern.
+        let is_same_ticket = |offer: &Headline| {
+            draft.pattern == Pattern::NeverAnswered
+                && (offer.severity, offer.rule) == (draft.severity, Rule::Immediate)
+                && offer.scope.unwatched_cause() == Some(&cause)
+        };
+        if let Some(at) = self.ledger.adopt(is_same_ticket) {
+            self.ledger.open[at].edit().headline.pattern = Pattern::NeverAnswered;
+            return self.start(at, &own, self.ledger.clock);
+        }
         let known = self
             .ledger
             .open
