@@ -7,7 +7,7 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
-use foldhash::{HashMap, HashMapExt as _};
+use foldhash::HashMap;
 use heartprobe_fleet::{Fleet, Target};
 use probe_common::index::TargetIndex;
 
@@ -18,6 +18,9 @@ type Label = (Arc<str>, Arc<str>);
 
 /// The number of a domain.
 pub(crate) type Domain = usize;
+
+/// The domains that some hosts share, and the number of these hosts.
+pub(crate) type Run<'a> = (&'a [Domain], u32);
 
 /// What is known of a domain.
 #[derive(Clone, Debug)]
@@ -74,17 +77,8 @@ impl Domains {
     /// Returns how many hosts a domain shares with each other one.
     pub(crate) fn overlaps(&self, domain: Domain) -> &HashMap<Domain, u32> {
         self.all[domain].overlaps.get_or_init(|| {
-            let mut sizes = HashMap::new();
-            for cohort in self
-                .cohorts
-                .iter()
-                .filter(|own| own.hosts > 0 && own.domains.contains(&domain))
-            {
-                for &other in &cohort.domains {
-                    *sizes.entry(other).or_default() += cohort.hosts;
-                }
-            }
-            sizes
+            let runs = self.cohorts.iter().map(|own| (&*own.domains, own.hosts));
+            HashMap::from_iter(self.tally(runs.filter(|run| run.0.contains(&domain))))
         })
     }
 
@@ -98,6 +92,32 @@ impl Domains {
     /// Returns the domains of a host.
     pub(crate) fn of(&self, host: TargetIndex) -> &[Domain] {
         &self.cohorts[self.cohort(host)].domains
+    }
+
+    /// Groups consecutive hosts of one cohort. Neighbours usually share theirs.
+    pub(crate) fn runs(&self, hosts: &[TargetIndex]) -> Vec<Run<'_>> {
+        // With a loop for each lookup, the CPU overlaps the cache misses.
+        let cohorts: Vec<_> = hosts.iter().map(|&host| self.cohort(host) as u32).collect();
+        let run = |same: &[u32]| (&*self.cohorts[same[0] as usize].domains, same.len() as u32);
+        cohorts.chunk_by(u32::eq).map(run).collect()
+    }
+
+    /// Returns each domain of some hosts with their number in it, in ascending order.
+    pub(crate) fn tally<'a>(&self, runs: impl Iterator<Item = Run<'a>>) -> Vec<(Domain, u32)> {
+        let (mut counts, mut found) = (vec![0; self.all.len()], Vec::new());
+        for (domains, hosts) in runs.filter(|run| run.1 > 0) {
+            for &domain in domains {
+                if counts[domain] == 0 {
+                    found.push(domain);
+                }
+                counts[domain] += hosts;
+            }
+        }
+        found.sort_unstable();
+        found
+            .into_iter()
+            .map(|domain| (domain, counts[domain]))
+            .collect()
     }
 
     /// Returns the hosts whose domains are `wanted`, in ascending order.

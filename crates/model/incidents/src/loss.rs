@@ -113,12 +113,15 @@ impl Tally {
             let lost = recent.iter().sum::<u32>() - blip;
             let pings = (self.hosts * (span - BLIP) as u32).max(lost).max(1);
             let rate = f64::from(lost) / f64::from(pings);
+            if rate <= threshold {
+                return None;
+            }
             // A few bad hosts have incidents of their own.
             let expected = f64::from(self.hosts) * (1.0 - (1.0 - rate).powi(span as i32));
             let is_spread = losing >= LEAST_HOSTS && f64::from(losing) >= 0.75 * expected;
             let at_baseline =
                 f64::from(lost) * baseline.ln() + f64::from(pings - lost) * (1.0 - baseline).ln();
-            (rate > threshold && is_spread).then(|| Candidate {
+            is_spread.then(|| Candidate {
                 domain,
                 rate,
                 at_least: rate - 3.0 * (rate * (1.0 - rate) / f64::from(pings)).sqrt(),
@@ -167,12 +170,12 @@ impl Tallies {
         Self { all, positions }
     }
 
-    /// Removes a host with these domains and these pings.
-    fn remove(&mut self, domains: &[Domain], pings: u64) {
+    /// Removes so many `hosts` from these domains, and the lost `pings` once.
+    fn remove(&mut self, domains: &[Domain], hosts: u32, pings: u64) {
         for &domain in domains {
             if let Some((_, tally)) = self.all.get_mut(self.positions[domain]) {
                 tally.count(pings, -1);
-                tally.hosts = tally.hosts.saturating_sub(1);
+                tally.hosts = tally.hosts.saturating_sub(hosts);
             }
         }
     }
@@ -205,8 +208,8 @@ impl LossFinder {
     ) -> Vec<Vec<TargetIndex>> {
         let threshold = f64::from(threshold) / 100.0;
         let mut tallies = Tallies::new(domains, losing);
-        for &host in excluded {
-            tallies.remove(domains.of(host), 0);
+        for (own, hosts) in domains.runs(excluded) {
+            tallies.remove(own, hosts, 0);
         }
 
         let known = std::mem::take(&mut self.known);
@@ -238,7 +241,7 @@ impl LossFinder {
             };
             hosts.retain(|&host| done.insert(host));
             for &host in &hosts {
-                tallies.remove(domains.of(host), losing.get(&host).copied().unwrap_or(0));
+                tallies.remove(domains.of(host), 1, losing.get(&host).copied().unwrap_or(0));
             }
             found.push(hosts);
             self.known.insert(domains.all[best].scope.clone());
@@ -358,7 +361,9 @@ pub fn episode_rate(histories: &[u64]) -> Option<f64> {
             - f64::from(pings - lost) * (1.0 - BACKGROUND).ln();
         if rate > BACKGROUND { gain } else { 0.0 }
     };
-    let stretches = (BLIP + 1..=lost.len()).flat_map(|length| lost.windows(length));
+    // Among stretches of one length, the gain rises with the loss.
+    let worst = |length| lost.windows(length).max_by_key(|ages| counts(ages).0);
+    let stretches = (BLIP + 1..=lost.len()).filter_map(worst);
     let (_, episode) = stretches
         .map(|ages| (gain(&ages), ages))
         .max_by(|one, other| one.0.total_cmp(&other.0))?;

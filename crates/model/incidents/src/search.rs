@@ -8,7 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use foldhash::{HashMap, HashMapExt as _};
 use probe_common::index::TargetIndex;
 
-use crate::{Domains, IncidentScope, domains::Domain};
+use crate::{
+    Domains, IncidentScope,
+    domains::{Domain, Run},
+};
 
 /// Fewer bad hosts than this are a coincidence.
 const LEAST_BAD: u32 = 3;
@@ -102,8 +105,8 @@ struct Search<'a> {
     hosts: u32,
     /// A bit for each target.
     is_explained: Vec<u64>,
-    /// The domains of each explained host.
-    explained: Vec<&'a [Domain]>,
+    /// The explained hosts of the question, and those of each finding.
+    explained: Vec<Vec<Run<'a>>>,
     /// For each label that was an anchor: how many explained hosts it shares with each other domain.
     explained_pairs: HashMap<Domain, HashMap<Domain, u32>>,
 }
@@ -180,7 +183,7 @@ impl<'a> Search<'a> {
             }
         };
         flip(self);
-        self.explain(self.question.explained);
+        self.explain(self.question.explained, false);
         flip(self);
     }
 
@@ -193,38 +196,28 @@ impl<'a> Search<'a> {
 
     /// Returns each domain of these hosts with their number in it, in ascending order.
     fn count(&self, hosts: &[&[Domain]]) -> Vec<(Domain, u32)> {
-        let (mut counts, mut found) = (vec![0; self.counts.len()], Vec::new());
-        // Neighbours usually belong to one cohort.
-        for same in hosts.chunk_by(|one, next| std::ptr::eq(*one, *next)) {
-            for &domain in same[0] {
-                if counts[domain] == 0 {
-                    found.push(domain);
-                }
-                counts[domain] += same.len() as u32;
-            }
-        }
-        found.sort_unstable();
-        found
-            .into_iter()
-            .map(|domain| (domain, counts[domain]))
-            .collect()
+        let runs = hosts.chunk_by(|one, next| std::ptr::eq(*one, *next));
+        self.domains
+            .tally(runs.map(|same| (same[0], same.len() as u32)))
     }
 
-    /// Removes hosts from the sizes of their domains. Returns how many each domain has lost.
-    fn explain(&mut self, hosts: &[TargetIndex]) -> Vec<(Domain, u32)> {
-        let before = self.explained.len();
-        for &host in hosts {
-            if self.mark_explained(host) {
-                self.explained.push(self.domains.of(host));
+    /// Removes hosts from the sizes of their domains. The hosts of a finding `are_bad`: they also
+    /// leave the bad hosts, and outdate the cached pairs. The others come before any pair.
+    fn explain(&mut self, hosts: &[TargetIndex], are_bad: bool) {
+        let mut hosts = hosts.to_vec();
+        hosts.retain(|&host| self.mark_explained(host));
+        self.hosts -= hosts.len() as u32;
+        let runs = self.domains.runs(&hosts);
+        for &(domains, hosts) in &runs {
+            for &domain in domains {
+                self.counts[domain][1] -= hosts;
+                if are_bad {
+                    self.counts[domain][0] -= hosts;
+                    self.explained_pairs.remove(&domain);
+                }
             }
         }
-        self.hosts -= (self.explained.len() - before) as u32;
-        let lost = self.count(&self.explained[before..]);
-        for &(domain, hosts) in &lost {
-            self.counts[domain][1] -= hosts;
-            self.explained_pairs.remove(&domain);
-        }
-        lost
+        self.explained.push(runs);
     }
 
     fn penalty(&self) -> f64 {
@@ -331,21 +324,24 @@ impl<'a> Search<'a> {
 
     /// Scores a label together with each other label of its bad hosts.
     fn pairs(&mut self, anchor: Domain) -> Vec<Candidate> {
-        if !self.explained_pairs.contains_key(&anchor) {
-            let mut anchored = self.explained.clone();
-            anchored.retain(|own| own.contains(&anchor));
-            let counts = self.count(&anchored).into_iter().collect();
-            self.explained_pairs.insert(anchor, counts);
+        let mut others = self.count(&self.bad_in(|own| own.contains(&anchor)));
+        others.retain(|&(other, bad)| bad >= LEAST_BAD && other != anchor && self.is_label(other));
+        if others.is_empty() {
+            return Vec::new();
         }
+        self.explained_pairs.entry(anchor).or_insert_with(|| {
+            let runs = self.explained.iter().flatten().copied();
+            HashMap::from_iter(
+                self.domains
+                    .tally(runs.filter(|run| run.0.contains(&anchor))),
+            )
+        });
         let (sizes, explained) = (
             self.domains.overlaps(anchor),
             &self.explained_pairs[&anchor],
         );
-        let others = self
-            .count(&self.bad_in(|own| own.contains(&anchor)))
-            .into_iter()
-            .filter(|&(other, _)| other != anchor && self.is_label(other));
         others
+            .into_iter()
             .filter_map(|(other, bad)| {
                 let size = sizes[&other] - explained.get(&other).unwrap_or(&0);
                 self.candidate([anchor, other], [bad, size])
@@ -459,9 +455,7 @@ impl<'a> Search<'a> {
             hosts.sort_unstable();
             hosts.dedup();
         }
-        for (domain, lost) in self.explain(&hosts) {
-            self.counts[domain][0] -= lost;
-        }
+        self.explain(&hosts, true);
         let mut taken = hosts.iter().peekable();
         self.bad
             .retain(|(host, _)| taken.next_if_eq(&host).is_none());

@@ -183,7 +183,7 @@ impl Domains {
         gateway: Gateway<'_>,
     ) {
         let (fleet, mut of_subnet) = (self.fleet.clone(), HashMap::new());
-        let (mut previous, mut cohort) = (None, 0);
+        let (mut previous, mut cohort, mut own) = (None, 0, Vec::new());
         for (host, target) in hosts.filter_map(|host| Some((host, fleet.target(host)?))) {
             let ip = target.address.map(|at| at.ip());
             let subnet = ip.map(|ip| (network(ip, 0), gateway(ip)));
@@ -205,18 +205,20 @@ impl Domains {
                     .chain(labels.filter_map(|label| self.of_label.get(label)))
                     .chain(of_subnet)
                     .chain(&parent);
-                cohort = *cohorts
-                    .entry(domains.copied().collect())
-                    .or_insert_with_key(|domains| {
-                        self.cohorts.push(Cohort {
-                            domains: domains.clone(),
-                            hosts: 0,
-                        });
-                        self.cohorts.len() - 1
-                    });
+                own.clear();
+                own.extend(domains);
+                cohort = cohorts.get(&own[..]).copied().unwrap_or_else(|| {
+                    cohorts.insert(own[..].into(), self.cohorts.len());
+                    self.cohorts.push(Cohort::default());
+                    self.cohorts.len() - 1
+                });
             }
             self.cohorts[cohort].hosts += 1;
             self.cohort_of[host.get()] = cohort as u32;
+        }
+        // Copies of the keys would leave a hole in the heap beside each cohort.
+        for (domains, cohort) in cohorts {
+            self.cohorts[cohort].domains = domains;
         }
         self.count();
     }
