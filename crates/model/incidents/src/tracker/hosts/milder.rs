@@ -117,22 +117,18 @@ impl Assignment<'_> {
         let mut timers = Vec::new();
         for at in 0..self.ledger.open.len() {
             let open = &self.ledger.open[at];
-            let is_stale = (open.headline().kind, open.headline().pattern)
-                == (IncidentKind::Down, Pattern::NeverAnswered);
+            let earlier = open.headline();
+            let is_stale =
+                (earlier.kind, earlier.pattern) == (IncidentKind::Down, Pattern::NeverAnswered);
             let has_grown = if is_stale {
                 !open.is_new && (open.incident.has_grown() || open.count() > open.incident.affected)
             } else {
-                open.has_outgrown_its_page()
-            };
-            if !has_grown {
-                continue;
-            }
-            let (earlier, hosts): (_, Vec<_>) = (open.headline(), open.affected().collect());
-            let can_grow = is_stale
-                || !earlier.kind.is_outage()
+                !earlier.kind.is_outage()
                     && !earlier.is_single()
-                    && earlier.scope != IncidentScope::Other;
-            let Some(&host) = hosts.first().filter(|_| can_grow) else {
+                    && earlier.scope != IncidentScope::Other
+                    && open.has_outgrown_its_page()
+            };
+            let Some(host) = has_grown.then(|| open.affected().next()).flatten() else {
                 continue;
             };
             let due = open.began + interval_of(self.fleet(), host) * 2 * OUTAGE_INTERVALS;
@@ -146,7 +142,7 @@ impl Assignment<'_> {
                 timers.push(due);
                 continue;
             }
-            let scope = earlier.scope.clone();
+            let (scope, hosts) = (earlier.scope.clone(), open.affected().collect());
             let decision = Decision::new(rule, &Topic::of(earlier), scope, hosts);
             let mut draft = self.draft(&decision);
             draft.severity = draft.severity.max(earlier.severity);
