@@ -3,7 +3,6 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use foldhash::HashMap;
 use probe_common::index::TargetIndex;
 
 use super::{
@@ -93,18 +92,16 @@ impl Assignment<'_> {
                 && (own.hold <= clock || own.topic.kind == IncidentKind::Unwatched)
         });
         let (mut hosts, mut window) = (Vec::new(), Duration::ZERO);
-        let mut machines: HashMap<_, Vec<_>> = HashMap::default();
+        let mut machines = Vec::new();
         for (host, own) in waiting {
             hosts.push(host);
-            machines
-                .entry(self.machine(&own.topic, host))
-                .or_default()
-                .push(host);
+            machines.push((self.machine(&own.topic, host), host));
             window = match own.need {
                 Need::Orphan | Need::StillDown => Duration::MAX,
                 _ => window.max(self.verdict_window(host)),
             };
         }
+        machines.sort_unstable();
         let recent = self.ledger.recent(window).filter(|(_, open)| {
             !hosts.is_empty() && open.takes_hosts() && open.headline().is_of_hosts()
         });
@@ -117,9 +114,11 @@ impl Assignment<'_> {
                     .affected()
                     .next()
                     .map(|own| self.machine(&Topic::of(headline), own));
-                machine
-                    .and_then(|machine| machines.get(&machine).cloned())
-                    .unwrap_or_default()
+                let first = machines.partition_point(|own| Some(own.0) < machine);
+                let same = machines[first..]
+                    .iter()
+                    .take_while(|own| Some(own.0) == machine);
+                same.map(|own| own.1).collect()
             } else {
                 self.within(headline, &hosts)
             };
