@@ -10,6 +10,7 @@ mod assign;
 mod debts;
 mod draft;
 mod groups;
+mod host_map;
 mod inventory;
 mod milder;
 mod outages;
@@ -114,10 +115,10 @@ impl Hosts {
     ) {
         let clock = ledger.clock;
         let mut up = self.judge_new(step, &mut touched);
-        let mut candidates = step.view.changed().unwrap_or_else(|| {
-            let known = self.troubles.iter().map(|(host, _)| host);
-            known.chain(step.view.unwell()).collect()
-        });
+        let mut candidates = step
+            .view
+            .changed()
+            .unwrap_or_else(|| [self.troubles.all.hosts(), step.view.unwell()].concat());
         candidates.extend(&touched);
         sort(&mut candidates);
         for host in candidates {
@@ -265,7 +266,7 @@ fn claims(
 ) -> HashMap<TargetIndex, (Claim, Pattern)> {
     let (mut explained, mut leaving) = (HashMap::default(), Vec::new());
     let mut claims = HashMap::default();
-    for host in hosts {
+    for &host in hosts {
         if let Some(own) = troubles.all.get_mut(host) {
             own.services.forget_pages();
         }
@@ -277,7 +278,7 @@ fn claims(
         for (host, claim) in open.among(hosts) {
             if claim == Claim::Explains {
                 explained.insert(host, at);
-                if let Some(own) = troubles.all.get_mut(&host) {
+                if let Some(own) = troubles.all.get_mut(host) {
                     own.services.note_page(open, host);
                 }
                 claims.insert(host, (claim, open.headline().pattern));

@@ -401,7 +401,7 @@ impl<'a> Assignment<'a> {
                 let named = self.hosts.troubles.owed_services(host).map(str::to_owned);
                 open.services.insert(member.key, named.collect());
             }
-            if is_ticket && let Some(trouble) = self.hosts.troubles.all.get_mut(&host) {
+            if is_ticket && let Some(trouble) = self.hosts.troubles.all.get_mut(host) {
                 // A monitor without history learns this from the ticket of another.
                 if kind == IncidentKind::Down {
                     trouble.history.past = Past::NeverAnswered;

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use foldhash::HashMap;
-use heartprobe_fleet::TargetId;
+use heartprobe_fleet::{Target, TargetId};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -32,9 +32,11 @@ pub(super) struct RemovedHost {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Debt {
-    /// Its [`Marks`]: `exact` and `endpoint`, and `name` and `address`.
+    /// Its [`Marks`] `exact` and `endpoint`.
     pub aliases: [u64; 2],
-    pub marks: [u64; 2],
+    /// Its marks `name` and `address`, unless both equal `endpoint` or an older release saved it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub marks: Option<[u64; 2]>,
     /// The key of its group; zero if an older release saved it.
     pub group: u64,
     #[serde(skip_serializing_if = "ServiceClocks::is_empty")]
@@ -50,8 +52,21 @@ pub(super) struct Debt {
 }
 
 impl Debt {
+    /// Returns the empty debt of a target in the group with this key.
+    pub fn of(target: &Target, group: u64) -> Self {
+        let marks = Marks::of(target);
+        Self {
+            aliases: [marks.exact, marks.endpoint],
+            marks: Some([marks.name, marks.address]).filter(|&own| own != [marks.endpoint; 2]),
+            group,
+            ..Self::default()
+        }
+    }
+
     pub fn entry(&self, key: u64) -> Entry {
-        let ([exact, endpoint], [name, address]) = (self.aliases, self.marks);
+        let [exact, endpoint] = self.aliases;
+        let implied = if self.group == 0 { 0 } else { endpoint };
+        let [name, address] = self.marks.unwrap_or([implied; 2]);
         Entry {
             key,
             marks: Marks {
@@ -115,4 +130,29 @@ impl Debts {
         let removed = self.0.values().filter(|own| own.removed.is_some());
         removed.filter_map(|own| Some(own.left? + MEMORY)).min()
     }
+}
+
+#[test]
+fn omitted_marks_are_restored_unless_an_older_release_saved_them() {
+    use heartprobe_fleet::Name;
+
+    let marks = |json: &str| serde_json::from_str::<Debt>(json).unwrap().entry(1).marks;
+    for name in [Name::Address, Name::Given("db-1".into())] {
+        for address in ["192.0.2.1:4862", "192.0.2.1:80", ""] {
+            let target = Target {
+                name: name.clone(),
+                address: address.parse().ok(),
+                ..Target::default()
+            };
+            let json = serde_json::to_string(&Debt::of(&target, 7)).unwrap();
+            assert_eq!(marks(&json), Marks::of(&target), "{json}");
+        }
+    }
+    let unnamed = Target {
+        address: "192.0.2.1:4862".parse().ok(),
+        ..Target::default()
+    };
+    assert_eq!(Debt::of(&unnamed, 7).marks, None);
+    let older = marks(r#"{"aliases": [2, 3]}"#);
+    assert_eq!((older.endpoint, older.name, older.address), (3, 0, 0));
 }

@@ -181,16 +181,13 @@ impl Hosts {
                     since: self.troubles.symptom(host).map_or(time, |own| own.since),
                 })
             });
-            let marks = Marks::of(target);
             let departure = Debt {
-                aliases: [marks.exact, marks.endpoint],
-                marks: [marks.name, marks.address],
-                group: groups[fleet.class_of(target).group as usize],
                 services: trouble.map(|own| own.services.clone()).unwrap_or_default(),
                 left,
                 history,
                 is_announced: census.standing(host) == Standing::Announced,
                 removed,
+                ..Debt::of(target, groups[fleet.class_of(target).group as usize])
             };
             Some((fleet.key_of(target), departure))
         };
@@ -243,7 +240,7 @@ impl Hosts {
             self.contract.census.set(host, standing);
         }
         self.inventory.recount = Some(clock);
-        let mut touched: Vec<_> = self.troubles.iter().map(|(host, _)| host).collect();
+        let mut touched = self.troubles.all.hosts();
         for open in &mut ledger.open {
             if open.headline().is_of_hosts() {
                 let find = |key| moved.get(&key).copied().or_else(|| new.find_key(key));
@@ -346,7 +343,7 @@ impl Hosts {
         if debt.is_announced {
             history.boot = history.boot.min(clock);
         }
-        self.troubles.all.remove(&host);
+        self.troubles.all.remove(host);
         self.waiting.hosts.remove(&host);
         if history != History::default() || !debt.services.is_empty() {
             let trouble = Trouble {
@@ -400,7 +397,7 @@ impl Hosts {
                 }
                 _ => {
                     let new = Trouble::new(HostCondition::Unknown, new_history(past, boot));
-                    self.troubles.all.entry(host).or_insert_with(|| new.into());
+                    self.troubles.all.get_or_insert_with(host, || new.into());
                     touched.push(host);
                 }
             }

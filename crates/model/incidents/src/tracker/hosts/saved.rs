@@ -1,7 +1,9 @@
 //! What the next run needs to know about hosts. Add fields with a default, and rename none.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use heartprobe_fleet::{Fleet, Group};
+use probe_common::index::TargetIndex;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{
@@ -14,15 +16,16 @@ use super::{
 use crate::{
     HostCondition,
     register::{MAX_UNLISTED, Register, RegisterState},
-    tracker::{Clock, START, contract::GroupHistory},
+    tracker::{
+        Clock, START,
+        contract::{Downtime, GroupHistory, Standing},
+    },
 };
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(in crate::tracker) struct SavedHosts {
-    /// A map on disk. For the hosts of a dead site, a list is much cheaper to build.
-    #[serde(serialize_with = "write_map", deserialize_with = "read_map")]
-    departed: Vec<(u64, Debt)>,
+    departed: SavedDebts,
     groups: GroupHistory,
     group_memories: BTreeMap<String, GroupMemory>,
     moves: BTreeMap<u64, u64>,
@@ -32,12 +35,61 @@ pub(in crate::tracker) struct SavedHosts {
     pub register: Option<Register>,
 }
 
-fn write_map<S: Serializer>(hosts: &[(u64, Debt)], out: S) -> Result<S::Ok, S::Error> {
-    out.collect_map(hosts.iter().map(|(key, host)| (key, host)))
+/// On disk, a map by the keys of the hosts.
+#[derive(Clone, Debug, Default)]
+struct SavedDebts {
+    /// The announced hosts of the `fleet` whose history is one clock. They become debts while the
+    /// file is written, so that a dead site takes little memory and does not delay the tracker.
+    announced: Vec<(TargetIndex, Downtime)>,
+    fleet: Arc<Fleet>,
+    /// The debts of all other hosts.
+    debts: Vec<(u64, Debt)>,
 }
 
-fn read_map<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<(u64, Debt)>, D::Error> {
-    BTreeMap::deserialize(input).map(Vec::from_iter)
+fn history_of_silence(silence: Downtime) -> History {
+    History {
+        downtime: silence,
+        silence,
+        ..History::default()
+    }
+}
+
+impl SavedDebts {
+    fn iter(&self) -> impl Iterator<Item = (u64, Debt)> {
+        let fleet = &*self.fleet;
+        let groups: Vec<_> = (fleet.groups.iter().map(|own| Group::key(&own.name))).collect();
+        let announced = self.announced.iter().filter_map(move |&(host, silence)| {
+            let target = fleet.target(host)?;
+            let debt = Debt {
+                history: history_of_silence(silence),
+                is_announced: true,
+                ..Debt::of(target, groups[fleet.class_of(target).group as usize])
+            };
+            Some((fleet.key_of(target), debt))
+        });
+        self.debts.iter().cloned().chain(announced)
+    }
+}
+
+impl FromIterator<(u64, Debt)> for SavedDebts {
+    fn from_iter<I: IntoIterator<Item = (u64, Debt)>>(debts: I) -> Self {
+        Self {
+            debts: Vec::from_iter(debts),
+            ..Self::default()
+        }
+    }
+}
+
+impl Serialize for SavedDebts {
+    fn serialize<S: Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
+        out.collect_map(self.iter())
+    }
+}
+
+impl<'de> Deserialize<'de> for SavedDebts {
+    fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
+        BTreeMap::deserialize(input).map(Self::from_iter)
+    }
 }
 
 impl SavedHosts {
@@ -54,12 +106,13 @@ impl SavedHosts {
     /// Returns whether a host is saved as one that is not known to have answered.
     pub fn lacks_answer(&self, key: u64) -> bool {
         self.departed
+            .debts
             .iter()
             .any(|(own, debt)| *own == key && debt.history.past != Past::Answered)
     }
 
     pub fn unanswered(&self) -> Vec<u64> {
-        let all = self.departed.iter();
+        let all = self.departed.debts.iter();
         let stale = all.filter(|(_, own)| own.history.past == Past::NeverAnswered);
         stale.map(|&(key, _)| key).collect()
     }
@@ -74,7 +127,7 @@ impl Hosts {
             .as_ref()
             .map_or(Heritage::Debts, |_| Heritage::Register);
         inventory.register = saved.register.unwrap_or_default();
-        inventory.debts = Debts(saved.departed.into_iter().collect());
+        inventory.debts = Debts(saved.departed.iter().collect());
         inventory.register.add(
             inventory
                 .debts
@@ -129,25 +182,42 @@ impl Hosts {
     }
 
     pub fn save(&self, now: (Clock, u64)) -> SavedHosts {
-        let troubled = self.troubles.iter().filter(|(_, own)| {
-            matches!(
+        let unjudged = self.inventory.unjudged.iter().take(MAX_UNLISTED);
+        let mut hosts: Vec<_> = unjudged.map(|new| new.0).collect();
+        let mut announced = Vec::with_capacity(self.troubles.all.len());
+        for (host, own) in self.troubles.iter() {
+            let has_symptom = matches!(
                 own.condition,
                 HostCondition::Symptom(_) | HostCondition::Silent
-            ) || own.history != History::default()
-                || !own.services.is_empty()
-        });
-        let new = self
-            .inventory
-            .unjudged
-            .iter()
-            .map(|new| new.0)
-            .take(MAX_UNLISTED);
-        let mut hosts = troubled.map(|(host, _)| host).chain(new).collect();
+            );
+            if has_symptom
+                && self.contract.census.standing(host) == Standing::Announced
+                && own.history == history_of_silence(own.history.silence)
+                && own.services.is_empty()
+            {
+                announced.push((host, own.history.silence));
+            } else if has_symptom || own.history != History::default() || !own.services.is_empty() {
+                hosts.push(host);
+            }
+        }
         super::sort(&mut hosts);
         let earlier = &self.inventory.debts.0;
-        let mut departed = Vec::with_capacity(earlier.len() + hosts.len());
-        departed.extend(earlier.iter().map(|(&key, own)| (key, own.clone())));
-        departed.extend(self.debts_of(hosts.into_iter(), None, now));
+        let mut debts = Vec::with_capacity(earlier.len() + hosts.len());
+        debts.extend(earlier.iter().map(|(&key, own)| (key, own.clone())));
+        debts.extend(self.debts_of(hosts.into_iter(), None, now));
+        let departed = SavedDebts {
+            debts,
+            announced,
+            fleet: self.fleet.clone(),
+        };
+        // The simulations verify that the short form loses nothing.
+        #[cfg(test)]
+        {
+            let full = self.debts_of(departed.announced.iter().map(|own| own.0), None, now);
+            for (short, full) in departed.iter().skip(departed.debts.len()).zip(full) {
+                assert_eq!(format!("{short:?}"), format!("{full:?}"));
+            }
+        }
         SavedHosts {
             departed,
             groups: self.contract.groups.clone(),

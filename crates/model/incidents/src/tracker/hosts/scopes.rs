@@ -67,7 +67,7 @@ impl Assignment<'_> {
             return (Vec::new(), bad.to_vec());
         }
         let census = &self.hosts.contract.census;
-        let mut explained: Vec<_> = self.hosts.troubles.iter().map(|(host, _)| host).collect();
+        let mut explained = self.hosts.troubles.all.hosts();
         explained
             .retain(|&host| !matches!(census.standing(host), Standing::Up | Standing::Gathering));
         if !topic.kind.is_outage() {

@@ -97,11 +97,14 @@ impl Hosts {
     /// in ms since the Unix epoch.
     pub fn paging(&self, ledger: &Ledger, time: u64) -> PagingIndex {
         let (clock, mut entries) = (ledger.clock, HashMap::default());
-        for (host, trouble) in self.troubles.iter() {
-            // Most of them are counted below, and reading each would miss the cache.
-            if self.contract.census.standing(host) == Standing::Announced {
+        // Reading each host would miss the cache. Announced hosts are counted below, and a host
+        // that is silent, booting, out of service or in maintenance never has the standing `Up`.
+        let (census, mut others) = (&self.contract.census, self.troubles.all.hosts());
+        others.retain(|&host| !matches!(census.standing(host), Standing::Announced | Standing::Up));
+        for host in others {
+            let Some(trouble) = self.troubles.get(host) else {
                 continue;
-            }
+            };
             if trouble.condition == HostCondition::Maintenance {
                 entries.insert(host, Entry::Maintenance);
             } else if trouble.is_out() && self.is_elastic(host) {

@@ -1,15 +1,12 @@
 //! The hosts that are not well or have just been down, and since when.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::{collections::BTreeSet, time::Duration};
 
 use heartprobe_fleet::Class;
 use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
 
-use super::{class_of, services::ServiceClocks};
+use super::{class_of, host_map::HostMap, services::ServiceClocks};
 use crate::{
     HostCondition, IncidentKind, Symptom,
     tracker::{
@@ -103,7 +100,7 @@ impl Trouble {
     }
 
     /// Returns whether its last verdict put it out of service.
-    pub const fn is_out(&self) -> bool {
+    pub fn is_out(&self) -> bool {
         self.history.downtime.since().is_some()
     }
 
@@ -247,9 +244,7 @@ impl Trouble {
 
 #[derive(Debug, Default)]
 pub(super) struct Troubles {
-    /// Hosts are read in ascending order, for which a hash table would miss the cache each time.
-    /// The values are boxed, because such insertions leave the tree's nodes half empty.
-    pub all: BTreeMap<TargetIndex, Box<Trouble>>,
+    pub all: HostMap<Box<Trouble>>,
     /// The hosts with the symptom `disputed`.
     pub disputed: BTreeSet<TargetIndex>,
     next_sweep: Clock,
@@ -257,11 +252,11 @@ pub(super) struct Troubles {
 
 impl Troubles {
     pub fn iter(&self) -> impl Iterator<Item = (TargetIndex, &Trouble)> {
-        self.all.iter().map(|(&host, trouble)| (host, &**trouble))
+        self.all.iter().map(|(host, trouble)| (host, &**trouble))
     }
 
     pub fn get(&self, host: TargetIndex) -> Option<&Trouble> {
-        self.all.get(&host).map(Box::as_ref)
+        self.all.get(host).map(Box::as_ref)
     }
 
     pub fn condition(&self, host: TargetIndex) -> &HostCondition {
@@ -301,14 +296,13 @@ impl Troubles {
         let faults = ServiceClocks::faults(step.view, host, &condition);
         if condition == HostCondition::Well
             && faults.iter().all(Vec::is_empty)
-            && !self.all.contains_key(&host)
+            && self.get(host).is_none()
         {
             return false;
         }
-        let trouble = self
-            .all
-            .entry(host)
-            .or_insert_with(|| Trouble::new(HostCondition::Well, History::default()).into());
+        let trouble = self.all.get_or_insert_with(host, || {
+            Trouble::new(HostCondition::Well, History::default()).into()
+        });
         let mut is_changed =
             trouble
                 .services
@@ -333,7 +327,7 @@ impl Troubles {
         trouble.condition = condition;
         trouble.update(step, host, class, clock);
         if trouble.is_over(clock, step.settings.resolve_after) {
-            self.all.remove(&host);
+            self.all.remove(host);
         }
         if (self.symptom(host)).is_some_and(|own| own.kind == IncidentKind::Disputed) {
             self.disputed.insert(host);
@@ -347,19 +341,17 @@ impl Troubles {
     pub fn sweep(&mut self, clock: Clock, resolve_after: Duration) {
         if self.next_sweep <= clock {
             self.next_sweep = clock + MEMORY;
-            self.all.retain(|_, own| !own.is_over(clock, resolve_after));
+            self.all.extract(|_, own| own.is_over(clock, resolve_after));
         }
     }
 
     /// Renumbers the hosts, and drops the removed ones.
     pub fn follow(&mut self, follow: impl Fn(TargetIndex) -> Option<TargetIndex>) {
-        let moved = self
-            .all
-            .extract_if(.., |&host, _| follow(host) != Some(host));
-        let moved: Vec<_> = moved
-            .filter_map(|(host, own)| Some((follow(host)?, own)))
-            .collect();
-        self.all.extend(moved);
+        for (host, own) in self.all.extract(|host, _| follow(host) != Some(host)) {
+            if let Some(next) = follow(host) {
+                self.all.insert(next, own);
+            }
+        }
         self.disputed = self.disputed.iter().copied().filter_map(follow).collect();
     }
 }
