@@ -287,3 +287,16 @@ fn wide_incident_knows_the_labels_of_its_members() {
     assert!(has("site", "1") && has("rack", "99"));
     assert!(!has("site", "2") && !has("team", "1"));
 }
+
+#[test]
+fn saved_state_of_a_million_dead_hosts_is_within_the_readers_limit() {
+    let mut world = World::new(fleet(1_024, false), 1);
+    world.run(10);
+    world.kill(0..1_024);
+    world.run(60);
+    let saved = serde_json::to_string(&world.monitors[0].tracker.save()).unwrap();
+    assert_eq!(saved.matches(r#""is_announced":true"#).count(), 1_024);
+    // Names and repeated outages take more.
+    let size = 2 * 1_024 * saved.len() as u64;
+    assert!(size < crate::SavedIncidents::MAX_JSON_BYTES, "{size}");
+}

@@ -80,6 +80,9 @@ impl SavedIncident {
 }
 
 impl SavedIncidents {
+    /// What a reader must accept, even if the largest fleet is down as a whole.
+    pub const MAX_JSON_BYTES: u64 = 1 << 30;
+
     pub(super) fn new(
         open: &[OpenIncident],
         hosts: SavedHosts,

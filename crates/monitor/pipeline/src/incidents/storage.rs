@@ -27,7 +27,7 @@ const FILE: SavedFile = SavedFile {
     content: "incidents",
     loss: "outages that last get new incidents",
     format: 1,
-    most_bytes: 256 << 20,
+    most_bytes: SavedIncidents::MAX_JSON_BYTES,
 };
 
 const MESSAGES: Messages = Messages {
