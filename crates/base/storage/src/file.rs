@@ -128,11 +128,7 @@ impl SavedFile {
 
     /// Atomically replaces the file in `folder` with `content` as JSON.
     pub fn replace_json(&self, folder: &Path, content: &impl Serialize) -> io::Result<()> {
-        self.replace(folder, &|file| {
-            let mut buffered = BufWriter::with_capacity(1 << 16, file);
-            serde_json::to_writer(&mut buffered, content)?;
-            buffered.flush()
-        })
+        self.replace(folder, &|file| write_json(file, content))
     }
 }
 
@@ -149,6 +145,19 @@ fn replace_with(path: &Path, write: &dyn Fn(&mut File) -> io::Result<()>) -> io:
         file.set_permissions(Permissions::from_mode(0o600))?;
         write(file)
     })
+}
+
+/// Returns what [`SavedFile::replace_json`] would write.
+pub fn pack_json(content: &impl Serialize) -> io::Result<Vec<u8>> {
+    let mut packed = GzEncoder::new(Vec::new(), Compression::fast());
+    write_json(&mut packed, content)?;
+    packed.finish()
+}
+
+fn write_json(out: &mut dyn Write, content: &impl Serialize) -> io::Result<()> {
+    let mut buffered = BufWriter::with_capacity(1 << 16, out);
+    serde_json::to_writer(&mut buffered, content)?;
+    buffered.flush()
 }
 
 /// Decompresses gzip data, and returns at most `most_bytes` of it.

@@ -25,11 +25,11 @@ use heartprobe_os::clock;
 use heartprobe_rows::{Observed, marks::union};
 use heartprobe_storage::{
     disk,
-    file::{ReadError, SavedFile},
+    file::{self, ReadError, SavedFile},
 };
 use heartprobe_verdicts::{cause::Cause, verdict::State};
 use probe_common::index::TargetIndex;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 
 use self::names::MatchedName;
 use super::{SavedState, by_this_clock};
@@ -48,19 +48,20 @@ const MAX_AGE: Duration = Duration::from_hours(1);
 
 /// The verdicts of an earlier run.
 #[derive(Serialize, Deserialize)]
-pub struct SavedVerdicts {
+pub struct SavedVerdicts<T = Vec<SavedTarget>> {
     format: u32,
     /// When they were saved, ns since the Unix epoch.
     time: u64,
     /// The offset from the monotonic clock to the wall clock, see [`clock::offset`].
     offset: u64,
-    targets: Vec<SavedTarget>,
+    targets: T,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     mass_failures: Vec<MassFailure>,
 }
 
+/// A target that is not up, or has such a service.
 #[derive(Clone, Serialize, Deserialize)]
-struct SavedTarget {
+pub struct SavedTarget {
     #[serde(flatten)]
     id: TargetId,
     verdict: Verdict,
@@ -69,6 +70,15 @@ struct SavedTarget {
     services: Vec<(String, Verdict)>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     matched: Option<MatchedName>,
+}
+
+/// A list whose items are made while it is written, so that a dead site takes little memory.
+struct LazyList<F>(F);
+
+impl<F: Fn() -> I, I: Iterator<Item = SavedTarget>> Serialize for LazyList<F> {
+    fn serialize<S: Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
+        out.collect_seq(self.0())
+    }
 }
 
 impl SavedVerdicts {
@@ -135,8 +145,8 @@ impl SavedVerdicts {
         FILE.parse_json(text, |saved: &Self| saved.format)
     }
 
-    /// Collects the current verdicts.
-    fn of(snapshot: &Snapshot<'_>, observed: &Observed) -> Self {
+    /// Returns the current verdicts.
+    fn current(snapshot: &Snapshot<'_>, observed: &Observed) -> impl Iterator<Item = SavedTarget> {
         let fleet = &snapshot.fleet;
         let not_up = snapshot
             .live
@@ -147,28 +157,23 @@ impl SavedVerdicts {
             .services()
             .filter(|&(service, _)| is_down(snapshot.service_verdict(service)));
         let hosts: Vec<_> = down.map(|(_, service)| service.target).collect();
-        let targets = union(&[&not_up, &hosts]).into_iter().filter_map(|index| {
-            let target = fleet.target(index)?;
-            let services = fleet.services_of(index).filter_map(|(service, known)| {
-                let verdict = snapshot.service_verdict(service);
-                is_down(verdict).then(|| (known.name.to_string(), verdict))
-            });
-            let services: Vec<_> = services.collect();
-            let verdict = snapshot.verdict(index);
-            (is_down(verdict) || !services.is_empty()).then(|| SavedTarget {
-                id: fleet.id_of(target),
-                matched: MatchedName::of(observed, fleet, index),
-                verdict,
-                services,
+        union(&[&not_up, &hosts])
+            .into_iter()
+            .filter_map(move |index| {
+                let target = fleet.target(index)?;
+                let services = fleet.services_of(index).filter_map(|(service, known)| {
+                    let verdict = snapshot.service_verdict(service);
+                    is_down(verdict).then(|| (known.name.to_string(), verdict))
+                });
+                let services: Vec<_> = services.collect();
+                let verdict = snapshot.verdict(index);
+                (is_down(verdict) || !services.is_empty()).then(|| SavedTarget {
+                    id: fleet.id_of(target),
+                    matched: MatchedName::of(observed, fleet, index),
+                    verdict,
+                    services,
+                })
             })
-        });
-        Self {
-            format: FILE.format,
-            time: clock::realtime(),
-            offset: clock::offset(),
-            targets: targets.collect(),
-            mass_failures: snapshot.mass_failures().to_vec(),
-        }
     }
 
     /// Saves the current verdicts in `folder`, with the `earlier` verdicts of targets whose discovery source is still unread.
@@ -178,11 +183,21 @@ impl SavedVerdicts {
         folder: &Path,
     ) -> io::Result<()> {
         let snapshot = exporter.live.snapshot();
-        let mut saved = Self::of(&snapshot, &exporter.live.observed);
-        if let Some(earlier) = earlier.and_then(|earlier| earlier.verdicts.as_ref()) {
-            saved.targets.extend(earlier.missing_in(&snapshot.fleet));
-        }
-        FILE.replace_json(folder, &saved)
+        let earlier = earlier.and_then(|earlier| earlier.verdicts.as_ref());
+        let saved = SavedVerdicts {
+            format: FILE.format,
+            time: clock::realtime(),
+            offset: clock::offset(),
+            targets: LazyList(|| {
+                let missing = earlier
+                    .iter()
+                    .flat_map(|own| own.missing_in(&snapshot.fleet));
+                Self::current(&snapshot, &exporter.live.observed).chain(missing)
+            }),
+            mass_failures: snapshot.mass_failures().to_vec(),
+        };
+        // All verdicts are read first. While a disk stalls, a target's number could be reused.
+        file::replace(&folder.join(FILE.name), &file::pack_json(&saved)?)
     }
 
     /// Returns the saved targets that `fleet` lacks while their discovery source is unread, with times converted to this run's
