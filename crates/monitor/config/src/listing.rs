@@ -58,10 +58,10 @@ impl Listing {
         self.runs.iter().map(|(_, length)| length).sum()
     }
 
-    pub(super) fn push(&mut self, target: &ListedTarget<'_>, labels: LabelSet) {
+    pub(super) fn push(&mut self, target: &ListedTarget<'_>, labels: &LabelSet) {
         match self.runs.last_mut() {
-            Some((last, length)) if is_same_set(last, &labels) => *length += 1,
-            _ => self.runs.push((labels, 1)),
+            Some((last, length)) if is_same_set(last, labels) => *length += 1,
+            _ => self.runs.push((labels.clone(), 1)),
         }
         let texts = (
             &*target.text,

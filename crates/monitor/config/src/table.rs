@@ -42,6 +42,7 @@ impl TargetTable {
             all: &mut self.targets,
             budget: &mut self.budget,
             known: HashMap::default(),
+            plain: None,
             no_contradictions: None,
         }
     }

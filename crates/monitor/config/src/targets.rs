@@ -55,6 +55,8 @@ pub(super) struct Targets<'a> {
     pub(super) budget: &'a mut Budget,
     /// The effective settings for each combination of overrides that some target has.
     pub(super) known: HashMap<Vec<usize>, Effective>,
+    /// The class and port of all targets without overrides, parents or a request of their own.
+    pub(super) plain: Option<(ClassIndex, Option<u16>)>,
     /// An empty collection that the next target of a list reuses.
     pub(super) no_contradictions: Option<Problems>,
 }
@@ -189,6 +191,7 @@ impl Targets<'_> {
             return Ok(());
         }
         self.known.clear();
+        self.plain = None;
         Err(ItemError::Wrong(contradictions.into_errors().0.join("; ")))
     }
 
@@ -326,6 +329,10 @@ impl Targets<'_> {
         url: Option<&ProbeUrl<'_>>,
         problems: &Problems,
     ) -> Result<(ClassIndex, Option<u16>), ItemError> {
+        let is_plain = chosen.is_empty() && url.is_none() && item.virtual_host.is_none();
+        if is_plain && let Some(plain) = self.plain {
+            return Ok(plain);
+        }
         let rules = self.rules;
         let effective = match self.known.get_mut(chosen) {
             Some(known) => known,
@@ -399,6 +406,9 @@ impl Targets<'_> {
                 *new.insert(self.class_numbers.find_or_add(self.classes, class)?)
             }
         };
+        if is_plain && effective.parents.is_empty() {
+            self.plain = Some((number, port));
+        }
         Ok((number, port))
     }
 }

@@ -122,12 +122,12 @@ impl<'a> ListReader<'a> {
                 name: None,
                 virtual_host: virtual_host.map(|label| label.value.into()),
             };
-            let labelled = match &shared {
-                Some(shared) => Some((target, shared.clone())),
-                None => self.relabel(target, &labels, &path, &labels_path),
-            };
-            if let Some((target, labels)) = labelled {
-                self.add(&target, labels, &path);
+            if let Some(shared) = &shared {
+                self.add(&target, shared, &path);
+            } else if let Some((target, labels)) =
+                self.relabel(target, &labels, &path, &labels_path)
+            {
+                self.add(&target, &labels, &path);
             }
         }
     }
@@ -248,8 +248,8 @@ impl<'a> ListReader<'a> {
     }
 
     /// Adds a target if it can be probed.
-    fn add(&mut self, target: &ListedTarget<'_>, labels: LabelSet, path: &Path<'_>) {
-        match self.check(target, &labels) {
+    fn add(&mut self, target: &ListedTarget<'_>, labels: &LabelSet, path: &Path<'_>) {
+        match self.check(target, labels) {
             Ok(()) => self.has_valid_target = true,
             Err(ItemError::Wrong(what)) => return self.skipped.add(target.place, path, what),
             Err(ItemError::TooMany(what)) => {
