@@ -298,7 +298,8 @@ impl Prober {
         };
         let place = |index: TargetIndex| {
             let row = &rows[index];
-            (self.fleet.classes[row.class().get()].group, row.hop())
+            let class = self.fleet.classes.get(row.class().get());
+            (class.map(|class| class.group), row.hop())
         };
         let own = place(target);
         let all = self.fleet.targets.len();
@@ -309,18 +310,23 @@ impl Prober {
         let begin = seed as usize % all;
         let candidates =
             (0..all.min(CANDIDATES)).map(|step| TargetIndex(((begin + step * STEP) % all) as u32));
+        // The CPU loads these rows side by side. All further checks stop at the last witness.
         let mut candidates: Vec<_> = candidates
-            .filter(|&index| self.can_witness(index, address, now))
+            .map(|index| (place(index) == own, index))
             .collect();
-        candidates.sort_by_key(|&index| place(index) == own);
+        candidates.sort_by_key(|&(is_near, _)| is_near);
         // A host can be in several groups, and is still only one witness.
         let mut chosen = HashSet::new();
-        candidates.retain(|&index| {
-            let address = rows[index].address();
-            address.is_some_and(|(address, _)| chosen.insert(address.ip()))
-        });
-        candidates.truncate(count);
-        candidates
+        let witnesses = candidates
+            .into_iter()
+            .map(|(_, index)| index)
+            .filter(|&index| {
+                self.can_witness(index, address, now)
+                    && rows[index]
+                        .address()
+                        .is_some_and(|(at, _)| chosen.insert(at.ip()))
+            });
+        witnesses.take(count).collect()
     }
 
     /// Returns whether a host can be a witness for this address: it answers pings, reports its boot and its clock, and is not the
