@@ -2,7 +2,7 @@
 
 use std::{fmt, sync::Arc};
 
-use probe_common::siphash::identity;
+use probe_common::siphash::{Key, identity, siphash24_bytes};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::{Fleet, Label, Service, Target};
@@ -37,7 +37,16 @@ impl TargetId {
 }
 
 pub(crate) fn key(group: &str, target: Label<'_>) -> u64 {
-    target.with_text(|target| identity(&[group, target].join("\0")))
+    target.with_text(|target| {
+        // Allocating the joined text would take longer than hashing it.
+        let mut buffer = [0; 96];
+        let Some(joined) = buffer.get_mut(..=group.len() + target.len()) else {
+            return identity(&[group, target].join("\0"));
+        };
+        joined[..group.len()].copy_from_slice(group.as_bytes());
+        joined[group.len() + 1..].copy_from_slice(target.as_bytes());
+        siphash24_bytes(&Key::default(), joined)
+    })
 }
 
 /// Reads a text. Serde supports [`Arc`] only with a feature that nothing else needs.
@@ -103,6 +112,12 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn key_is_the_hash_of_both_names(group in "[a-zä]{0,60}", target in "[a-z.]{0,80}") {
+            let expected = identity(&format!("{group}\0{target}"));
+            prop_assert_eq!(key(&group, Label::Written(&target)), expected);
+        }
+
         #[test]
         fn id_round_trip(group: String, target: String, service: String) {
             let target = TargetId { group: group.into(), target: target.into() };

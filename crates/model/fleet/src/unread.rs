@@ -34,8 +34,14 @@ impl Fleet {
     /// Returns the names of the groups without targets.
     pub fn empty_groups(&self) -> BTreeSet<&str> {
         let mut is_empty: Vec<_> = self.groups.iter().map(|group| !group.gone).collect();
+        let mut left = is_empty.iter().filter(|&&is_empty| is_empty).count();
         for (_, target) in self.iter() {
-            is_empty[self.class_of(target).group as usize] = false;
+            left -= usize::from(std::mem::take(
+                &mut is_empty[self.class_of(target).group as usize],
+            ));
+            if left == 0 {
+                break;
+            }
         }
         let groups = self.groups.iter().zip(is_empty);
         groups

@@ -41,7 +41,9 @@ impl Marks {
     }
 
     fn find(&self, len: usize, inverted: u64) -> Vec<TargetIndex> {
-        let mut found = Vec::new();
+        let words = self.0.iter().take(len.div_ceil(64));
+        let count = words.map(|word| (word.load(Relaxed) ^ inverted).count_ones() as usize);
+        let mut found = Vec::with_capacity(count.sum());
         for (first, word) in (0..len as u32).step_by(64).zip(self.0.iter()) {
             let mut bits = word.load(Relaxed) ^ inverted;
             while bits != 0 {

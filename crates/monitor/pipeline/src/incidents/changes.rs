@@ -15,6 +15,8 @@ pub struct ChangeFinder {
     maintenance: Arc<TargetsInMaintenance>,
     /// The hosts that were not up, in ascending order.
     not_up: Vec<(TargetIndex, Verdict)>,
+    /// The list before that one. Reusing its memory spares the page faults of a dead site.
+    spare: Vec<(TargetIndex, Verdict)>,
     /// The hosts that were flapping or disputed.
     marked: [HashSet<TargetIndex>; 2],
     /// The hosts whose condition was read from more than their own verdict.
@@ -31,8 +33,10 @@ impl ChangeFinder {
         others: &[TargetIndex],
     ) -> Option<Vec<TargetIndex>> {
         let fleet = &overview.fleet;
-        let not_up = overview.other_than_up().into_iter();
-        let not_up: Vec<_> = not_up.map(|host| (host, overview.verdict(host))).collect();
+        let (hosts, mut not_up) = (overview.other_than_up(), std::mem::take(&mut self.spare));
+        not_up.clear();
+        not_up.shrink_to(2 * hosts.len());
+        not_up.extend(hosts.into_iter().map(|host| (host, overview.verdict(host))));
         let mut changed = differences(&self.not_up, &not_up);
         for (before, now) in self.marked.iter().zip(marked) {
             changed.extend(before.symmetric_difference(now));
@@ -56,6 +60,7 @@ impl ChangeFinder {
             fleet: fleet.clone(),
             maintenance: overview.maintenance.clone(),
             not_up,
+            spare: std::mem::take(&mut self.not_up),
             marked: marked.map(Clone::clone),
             volatile,
         };

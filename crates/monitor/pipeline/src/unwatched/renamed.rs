@@ -33,8 +33,9 @@ impl RenamedHosts {
 fn find(snapshot: &Snapshot<'_>) -> Vec<TargetIndex> {
     let (fleet, observed) = (&snapshot.fleet, &snapshot.live.observed);
     let (checks, sessions) = (observed.table.hosts(), &observed.sessions);
-    let targets = fleet.iter().map(|(target, _)| target);
-    let by_pongs = targets.filter(|&target| checks[target].other_name().is_some());
+    let targets = (0..fleet.targets.len() as u32).map(TargetIndex);
+    let by_pongs = targets
+        .filter(|&target| checks[target].other_name().is_some() && fleet.target(target).is_some());
     let by_beats = fleet.services().filter(|&(number, service)| {
         sessions.is_named(number)
             && sessions.row(observed.table.rows(), number).identity() != service.identity
