@@ -116,7 +116,8 @@ pub const CARGO_DENY: CargoTool = CargoTool {
     name: "cargo-deny",
     version: "0.20.2",
     accepts: "0.20.",
-    options: &[],
+    // It runs for seconds, so optimizing it only costs minutes.
+    options: &["--debug", "--config=profile.dev.debug=false"],
 };
 
 pub const CARGO_FUZZ: CargoTool = CargoTool {
