@@ -38,6 +38,12 @@ pub fn dead_parent(
     first
 }
 
+/// Returns whether an event restates that a host is behind a dead parent. Such an event is
+/// backdated, so in a record it can follow the events of a later period.
+pub(super) fn is_explanation(event: &PastEvent) -> bool {
+    event.id == 0 && event.cause_kind().dead_parent().is_some()
+}
+
 /// The `unknown` hosts that have parents but no dead one yet, each with the time at which it became `unknown`.
 #[derive(Debug, Default)]
 pub(super) struct UnexplainedHosts {

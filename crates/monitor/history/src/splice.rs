@@ -9,6 +9,7 @@ use heartprobe_live::events::Subject;
 use heartprobe_verdicts::verdict::State;
 
 use super::{
+    parents::is_explanation,
     ranks::Runs,
     record::{PastEvent, is_unwell},
 };
@@ -45,6 +46,8 @@ pub(super) struct Cutter {
     most: usize,
     /// The latest time so far. Restated events have the earlier time at which their state began.
     position: u64,
+    /// When recording last resumed. No later event changes the time before that.
+    resumed: u64,
     before: OpenProblems,
     events: Vec<PastEvent>,
 }
@@ -55,6 +58,7 @@ impl Cutter {
             time,
             most,
             position: 0,
+            resumed: 0,
             before: OpenProblems::default(),
             events: Vec::new(),
         }
@@ -62,7 +66,7 @@ impl Cutter {
 
     /// Notes that recording resumed `at` this time, after which the record restates all open problems.
     pub fn resume(&mut self, at: u64) {
-        self.position = self.position.max(at);
+        (self.position, self.resumed) = (self.position.max(at), at);
         if self.position <= self.time.start {
             self.before = OpenProblems::default();
         }
@@ -75,7 +79,9 @@ impl Cutter {
         self.position = self.position.max(event.time);
         if self.position < self.time.start {
             self.before.follow(&event);
-        } else if self.position < self.time.end {
+        } else if self.position < self.time.end
+            || event.time.max(self.resumed) < self.time.end && is_explanation(&event)
+        {
             if event.time < self.time.start {
                 (event.id, event.time) = (0, self.time.start);
                 event.from = event.from.map(|_| State::Pending);
@@ -201,4 +207,47 @@ impl<C> Splice<C> {
         self.entries.extend(self.gap.take().map(Entry::Gap));
         self.entries.push(entry);
     }
+}
+
+#[test]
+fn copy_includes_a_later_explanation_unless_a_gap_precedes_it() {
+    use heartprobe_fleet::TargetId;
+    use heartprobe_verdicts::cause::Cause;
+
+    let event = |id, time, name: &str, change: [State; 2], cause: Cause| {
+        let subject = Subject::Target(TargetId {
+            group: "web".into(),
+            target: name.into(),
+        });
+        PastEvent::new(id, time, &subject, change.map(Some), cause.to_string())
+    };
+    let unknown = event(
+        1,
+        40,
+        "host",
+        [State::Up, State::Unknown],
+        Cause::TooFewJudge(1, 2),
+    );
+    let death = event(2, 55, "switch", [State::Up, State::Dead], Cause::Missed(3));
+    let explanation = event(
+        0,
+        40,
+        "host",
+        [State::Unknown; 2],
+        Cause::Behind("switch".into()),
+    );
+    let cut = |time, has_gap| {
+        let mut cutter = Cutter::new(time, usize::MAX);
+        cutter.push(unknown.clone());
+        if has_gap {
+            cutter.resume(53);
+        }
+        cutter.push(death.clone());
+        cutter.push(explanation.clone());
+        cutter.finish().1
+    };
+    let both = [unknown.clone(), explanation.clone()];
+    assert_eq!(cut(30..50, false), both);
+    assert_eq!(cut(30..50, true), both[..1]);
+    assert_eq!(cut(30..40, false), []);
 }
