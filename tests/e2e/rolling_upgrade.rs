@@ -238,7 +238,11 @@ impl<'net> Trial<'net> {
             run("maintenance list", 0, "cabling");
             run("cluster status", 0, "mon-2");
             if !Version::Old.is_0_2_0() {
-                run("incidents --all-clusters", 0, "rack=r1");
+                // A new leader takes the archive over at its next poll, after up to 10 s.
+                self.until("the archive lists the rack", || {
+                    let printed = self.run(number, version, "incidents --all-clusters", 0);
+                    printed.contains("rack=r1")
+                });
             }
         }
     }
