@@ -250,13 +250,17 @@ fn slow_spread_pages_twelve_times_at_most_each_with_the_total() {
     }
 }
 
-#[test]
-fn racks_after_the_third_page_as_their_site() {
+fn with_topology(fleet: &Arc<Fleet>) -> Trial {
     let settings = IncidentSettings {
         topology: vec!["site".into(), "rack".into()],
         ..IncidentSettings::default()
     };
-    let mut trial = Trial::with(&fleet(3_000, true), settings);
+    Trial::with(fleet, settings)
+}
+
+#[test]
+fn racks_after_the_third_page_as_their_site() {
+    let mut trial = with_topology(&fleet(3_000, true));
     (1..8).for_each(|step| trial.kill(rack(step * 17 % 50), MINUTE * u64::from(step)));
     assert_eq!(
         pages(&mut trial),
@@ -268,6 +272,19 @@ fn racks_after_the_third_page_as_their_site() {
         ]
     );
     assert_eq!(trial.opened[3].1.headline.tally, "now 140 of 1,000 down");
+}
+
+#[test]
+fn switch_of_a_further_rack_pages_with_its_hosts() {
+    // The second site has eight racks. The order of the verdicts depends on the phase of the pings.
+    let fleet = fleet(1_160, true);
+    for phase in 0..5 {
+        let mut trial = with_topology(&fleet);
+        (0..6).for_each(|step| trial.kill(rack(50 + step), MINUTE + phase + 50 * u64::from(step)));
+        let pages = pages(&mut trial);
+        let further = pages[3..].iter().map(|own| own.split_once(' ').unwrap().1);
+        assert_eq!(further.collect::<Vec<_>>(), ["spreading site=1"; 3]);
+    }
 }
 
 #[test]

@@ -212,7 +212,10 @@ impl Assignment<'_> {
                             && self.domains().scope_filter(&page.scope)(host)
                     })
         };
-        let late: Vec<_> = hosts.iter().filter(is_late).copied().collect();
+        let mut late: Vec<_> = hosts.iter().filter(is_late).copied().collect();
+        // The hosts of a further rack have not joined, and their page will include their switch.
+        let spreading = self.hosts.contract.spreading(self.now);
+        late.retain(|&host| self.wider_zone(host, &spreading).is_none());
         if late.is_empty() {
             return Vec::new();
         }

@@ -187,7 +187,7 @@ impl Assignment<'_> {
     }
 
     /// Returns the wider zone as which a host pages, if its own zone is a further one to fall there.
-    fn wider_zone(
+    pub fn wider_zone(
         &self,
         host: TargetIndex,
         spreading: &[(DomainIndex, Audience)],
