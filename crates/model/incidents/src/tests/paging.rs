@@ -288,6 +288,28 @@ fn switch_of_a_further_rack_pages_with_its_hosts() {
 }
 
 #[test]
+fn third_page_starts_the_backoff_of_a_switch_without_a_verdict() {
+    let fleet = changed(&fleet(3_000, false), |fleet| {
+        fleet.groups.push(Group::named("switches"));
+        fleet.classes.push(Class {
+            group: 1,
+            ..Class::default()
+        });
+        for switch in fleet.targets.iter_mut().step_by(rack(0).len()).flatten() {
+            switch.class = ClassIndex(1);
+        }
+    });
+    for phase in 0..5 {
+        let mut trial = with_topology(&fleet);
+        for (minute, number) in [(1, 0), (2, 50), (20, 100)] {
+            trial.kill(rack(number), minute * MINUTE + phase);
+        }
+        trial.kill([rack(7).start], 22 * MINUTE);
+        assert_eq!(pages(&mut trial)[3..], ["27 backoff target=switches/140"]);
+    }
+}
+
+#[test]
 fn further_rack_without_a_backoff_pages_with_all_its_hosts() {
     let mut world = World::new(fleet(3_000, true), 1);
     world.settings.topology = vec!["site".into(), "rack".into()];

@@ -113,7 +113,7 @@ impl Contract {
 
     pub fn note_page(&mut self, of: (&str, &Audience), at: Clock) {
         let backoff = self.backoff(of);
-        // A page can count a silent host before its death has cleared the last backoff.
+        // The last backoff may have ended while the hosts of this page were waiting.
         if backoff.end().is_some_and(|end| end <= at) {
             backoff.pages.clear();
         }

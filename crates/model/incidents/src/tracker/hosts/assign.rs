@@ -13,7 +13,7 @@ use super::{
     waiting::{Need, Stage, Topic},
 };
 use crate::{
-    Domains, IncidentKind, IncidentScope, Pattern, Role, Rule,
+    Domains, HostCondition, IncidentKind, IncidentScope, Pattern, Role, Rule,
     search::Finding,
     tracker::{
         Clock, Step,
@@ -373,8 +373,16 @@ impl<'a> Assignment<'a> {
         let headline = open.headline();
         if headline.kind.is_outage() && headline.pattern == Pattern::Outage {
             let audience = self.hosts.audience_of(headline);
-            let groups = decision.hosts.iter().map(|&host| group_of(fleet, host));
-            for group in groups.collect::<std::collections::BTreeSet<_>>() {
+            let mut has_silent: BTreeMap<_, bool> = BTreeMap::new();
+            for &host in &decision.hosts {
+                *has_silent.entry(group_of(fleet, host)).or_default() |=
+                    *self.hosts.troubles.condition(host) == HostCondition::Silent;
+            }
+            for (group, has_silent) in has_silent {
+                // Otherwise, a backoff that this page starts would be over before the verdict.
+                if has_silent {
+                    (self.hosts.contract).note_death((group, &audience), opened, opened);
+                }
                 self.hosts.contract.note_page((group, &audience), opened);
             }
             if headline.rule == Rule::Half {
