@@ -303,7 +303,7 @@ impl Assignment<'_> {
                 && offer.pattern == Pattern::Outage;
             let counts_stale = matches!(offer.rule, Rule::NoneUp | Rule::HalfUnanswered);
             if is_overdue || counts_stale {
-                let all = troubles.iter().map(|(host, _)| host);
+                let all = troubles.all.hosts().into_iter();
                 candidates.extend(all.filter(|&host| {
                     if troubles.has_never_answered(host) {
                         counts_stale

@@ -261,7 +261,7 @@ impl Assignment<'_> {
         let census = &self.hosts.contract.census;
         let mut hosts: Vec<_> = self.hosts.waiting.iter().map(|(host, _)| host).collect();
         if standings.contains(&Standing::Stale) {
-            let all = self.hosts.troubles.iter().map(|(host, _)| host);
+            let all = self.hosts.troubles.all.hosts().into_iter();
             hosts.extend(all.filter(|&host| census.standing(host) == Standing::Stale));
         }
         hosts.retain(|&host| {

@@ -140,7 +140,7 @@ impl Hosts {
             wanted.extend(theirs.affected.iter().filter_map(|own| own.1));
         }
         let mut hosts: HashMap<_, Vec<_>> = HashMap::default();
-        let troubled = self.troubles.iter().map(|(host, _)| host);
+        let troubled = self.troubles.all.hosts().into_iter();
         let unjudged = self.inventory.unjudged.iter().map(|own| own.0);
         for host in troubled.chain(unjudged) {
             if let Some(address) = self.address(host).filter(|own| wanted.contains(own)) {
