@@ -20,7 +20,7 @@ type Label = (Arc<str>, Arc<str>);
 pub(crate) type Domain = usize;
 
 /// The domains that some hosts share, and the number of these hosts.
-pub(crate) type Run<'a> = (&'a [Domain], u32);
+pub(crate) type CohortRun<'a> = (&'a [Domain], u32);
 
 /// What is known of a domain.
 #[derive(Clone, Debug)]
@@ -78,8 +78,17 @@ impl Domains {
     pub(crate) fn overlaps(&self, domain: Domain) -> &HashMap<Domain, u32> {
         self.all[domain].overlaps.get_or_init(|| {
             let runs = self.cohorts.iter().map(|own| (&*own.domains, own.hosts));
-            HashMap::from_iter(self.tally(runs.filter(|run| run.0.contains(&domain))))
+            self.overlaps_among(domain, runs)
         })
+    }
+
+    /// Returns how many of some hosts a domain shares with each other one.
+    pub(crate) fn overlaps_among<'a>(
+        &self,
+        domain: Domain,
+        runs: impl Iterator<Item = CohortRun<'a>>,
+    ) -> HashMap<Domain, u32> {
+        HashMap::from_iter(self.tally(runs.filter(|run| run.0.contains(&domain))))
     }
 
     /// Returns the number of a host's cohort.
@@ -95,7 +104,7 @@ impl Domains {
     }
 
     /// Groups consecutive hosts of one cohort. Neighbours usually share theirs.
-    pub(crate) fn runs(&self, hosts: &[TargetIndex]) -> Vec<Run<'_>> {
+    pub(crate) fn runs(&self, hosts: &[TargetIndex]) -> Vec<CohortRun<'_>> {
         // With a loop for each lookup, the CPU overlaps the cache misses.
         let cohorts: Vec<_> = hosts.iter().map(|&host| self.cohort(host) as u32).collect();
         let run = |same: &[u32]| (&*self.cohorts[same[0] as usize].domains, same.len() as u32);
@@ -103,7 +112,10 @@ impl Domains {
     }
 
     /// Returns each domain of some hosts with their number in it, in ascending order.
-    pub(crate) fn tally<'a>(&self, runs: impl Iterator<Item = Run<'a>>) -> Vec<(Domain, u32)> {
+    pub(crate) fn tally<'a>(
+        &self,
+        runs: impl Iterator<Item = CohortRun<'a>>,
+    ) -> Vec<(Domain, u32)> {
         let (mut counts, mut found) = (vec![0; self.all.len()], Vec::new());
         for (domains, hosts) in runs.filter(|run| run.1 > 0) {
             for &domain in domains {

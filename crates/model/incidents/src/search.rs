@@ -10,7 +10,7 @@ use probe_common::index::TargetIndex;
 
 use crate::{
     Domains, IncidentScope,
-    domains::{Domain, Run},
+    domains::{CohortRun, Domain},
 };
 
 /// Fewer bad hosts than this are a coincidence.
@@ -106,7 +106,7 @@ struct Search<'a> {
     /// A bit for each target.
     is_explained: Vec<u64>,
     /// The explained hosts of the question, and those of each finding.
-    explained: Vec<Vec<Run<'a>>>,
+    explained: Vec<Vec<CohortRun<'a>>>,
     /// For each label that was an anchor: how many explained hosts it shares with each other domain.
     explained_pairs: HashMap<Domain, HashMap<Domain, u32>>,
 }
@@ -183,7 +183,7 @@ impl<'a> Search<'a> {
             }
         };
         flip(self);
-        self.explain(self.question.explained, false);
+        self.explain(self.question.explained);
         flip(self);
     }
 
@@ -201,9 +201,8 @@ impl<'a> Search<'a> {
             .tally(runs.map(|same| (same[0], same.len() as u32)))
     }
 
-    /// Removes hosts from the sizes of their domains. The hosts of a finding `are_bad`: they also
-    /// leave the bad hosts, and outdate the cached pairs. The others come before any pair.
-    fn explain(&mut self, hosts: &[TargetIndex], are_bad: bool) {
+    /// Removes hosts from the sizes of their domains, and appends them to `explained`.
+    fn explain(&mut self, hosts: &[TargetIndex]) {
         let mut hosts = hosts.to_vec();
         hosts.retain(|&host| self.mark_explained(host));
         self.hosts -= hosts.len() as u32;
@@ -211,10 +210,6 @@ impl<'a> Search<'a> {
         for &(domains, hosts) in &runs {
             for &domain in domains {
                 self.counts[domain][1] -= hosts;
-                if are_bad {
-                    self.counts[domain][0] -= hosts;
-                    self.explained_pairs.remove(&domain);
-                }
             }
         }
         self.explained.push(runs);
@@ -331,10 +326,7 @@ impl<'a> Search<'a> {
         }
         self.explained_pairs.entry(anchor).or_insert_with(|| {
             let runs = self.explained.iter().flatten().copied();
-            HashMap::from_iter(
-                self.domains
-                    .tally(runs.filter(|run| run.0.contains(&anchor))),
-            )
+            self.domains.overlaps_among(anchor, runs)
         });
         let (sizes, explained) = (
             self.domains.overlaps(anchor),
@@ -455,7 +447,13 @@ impl<'a> Search<'a> {
             hosts.sort_unstable();
             hosts.dedup();
         }
-        self.explain(&hosts, true);
+        self.explain(&hosts);
+        for &(domains, hosts) in self.explained.last().into_iter().flatten() {
+            for &domain in domains {
+                self.counts[domain][0] -= hosts;
+                self.explained_pairs.remove(&domain);
+            }
+        }
         let mut taken = hosts.iter().peekable();
         self.bad
             .retain(|(host, _)| taken.next_if_eq(&host).is_none());
