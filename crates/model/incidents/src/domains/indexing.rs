@@ -216,7 +216,6 @@ impl Domains {
             self.cohorts[cohort].hosts += 1;
             self.cohort_of[host.get()] = cohort as u32;
         }
-        // Copies of the keys would leave a hole in the heap beside each cohort.
         for (domains, cohort) in cohorts {
             self.cohorts[cohort].domains = domains;
         }
