@@ -76,7 +76,8 @@ pub struct RunArgs {
     )]
     listen: String,
 
-    /// The address at which people reach the web page, for the links in alerts [default: from this host's name and the port]
+    /// The address at which people reach the web page, for the links in alerts [default: the listen
+    /// address, with this host's name in place of a wildcard]
     #[arg(long = "web.external-url", value_name = "URL", value_parser = parse_external_url)]
     external_url: Option<String>,
 
@@ -97,8 +98,8 @@ pub struct RunArgs {
     #[arg(long = "cluster.name", value_name = "NAME")]
     cluster_name: Option<String>,
 
-    /// Folder for persistent state: verdicts, history, maintenance and actions [default: /var/lib/heartprobe, or none with HOST or if
-    /// another monitor uses that]
+    /// Folder for persistent state: verdicts, history, maintenance and actions [default: /var/lib/heartprobe, or a temporary
+    /// folder with HOST or if another monitor uses that]
     #[arg(long = "storage.path", value_name = "FOLDER")]
     storage: Option<PathBuf>,
 
