@@ -376,7 +376,9 @@ impl<'a> Assignment<'a> {
             let mut has_silent: BTreeMap<_, bool> = BTreeMap::new();
             for &host in &decision.hosts {
                 *has_silent.entry(group_of(fleet, host)).or_default() |=
-                    *self.hosts.troubles.condition(host) == HostCondition::Silent;
+                    *self.hosts.troubles.condition(host) == HostCondition::Silent
+                        && !self.hosts.troubles.history(host).is_new()
+                        && self.hosts.audience(host) == audience;
             }
             for (group, has_silent) in has_silent {
                 // Otherwise, a backoff that this page starts would be over before the verdict.
