@@ -12,4 +12,5 @@ mod routine;
 mod rules;
 mod scenarios;
 mod scopes;
+mod spreading;
 mod world;

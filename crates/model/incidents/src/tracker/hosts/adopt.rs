@@ -15,6 +15,7 @@ use crate::{
     Headline, IncidentKind, IncidentScope, Pattern, Role, Rule, ServiceFault,
     tracker::{
         CATCH_UP, Clock,
+        contract::Standing,
         open::OpenIncident,
         thresholds::{LARGE_OUTAGE, MAX_REJOIN_WAIT, MAX_SKEW, MIN_SHARED_HOSTS, OUTAGE_INTERVALS},
     },
@@ -213,14 +214,24 @@ impl Assignment<'_> {
                     })
         };
         let mut late: Vec<_> = hosts.iter().filter(is_late).copied().collect();
-        // The hosts of a further rack have not joined, and their page will include their switch.
+        // If the hosts of a further rack have not joined, their own page will include their switch.
         let spreading = self.hosts.contract.spreading(self.now);
-        late.retain(|&host| self.wider_zone(host, &spreading).is_none());
+        late.retain(|&host| {
+            self.wider_zone(host, &spreading).is_none() || !self.has_emergency_behind(host)
+        });
         if late.is_empty() {
             return Vec::new();
         }
         let scope = self.scope_of_all(&Topic::DOWN, &late);
         vec![Decision::new(Rule::SharedCause, &Topic::DOWN, scope, late)]
+    }
+
+    /// Returns whether rule 3 still counts half of the hosts behind a parent.
+    fn has_emergency_behind(&self, parent: TargetIndex) -> bool {
+        let (domains, census) = (self.domains(), &self.hosts.contract.census);
+        (domains.as_parent(parent))
+            .and_then(|own| census.find(&domains.all[own].scope))
+            .is_some_and(|own| census[own].is_emergency_with(&[Standing::Gathering]))
     }
 
     /// Takes over the incidents of other monitors.
