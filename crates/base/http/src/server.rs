@@ -1,8 +1,10 @@
-//! The HTTP server of monitor and agent. A full server accepts a new connection by closing that of a client that guesses
-//! passwords, or else the one that has been idle longest. Connections end when the access rules change.
+//! The HTTP server of monitor and agent. A full server accepts a new connection by closing another.
+//! Connections end when the access rules change.
 
 use std::{
+    collections::BTreeMap,
     io::{self, IoSlice},
+    net::IpAddr,
     pin::{Pin, pin},
     sync::{Arc, atomic::Ordering::Relaxed},
     task::{Context, Poll},
@@ -106,7 +108,11 @@ pub async fn serve(
                 Err(_) => {}
             }
         });
-        connections.push(Connection { state, task });
+        connections.push(Connection {
+            address,
+            state,
+            task,
+        });
     }
     drop(listener);
     let _ = timeout(GRACE, graceful.shutdown()).await;
@@ -132,14 +138,24 @@ async fn answer(
     let _ = watcher.watch(connection).await;
 }
 
-/// Closes the connection that has been idle longest, preferring clients whose credentials were refused.
+/// Closes the connection that has been idle longest. Prefers clients whose credentials were refused,
+/// and then one with over half of the connections, whose new ones would displace a waiting scrape.
 fn close_one(connections: &mut Vec<Connection>) {
+    let mut counts: BTreeMap<_, usize> = BTreeMap::new();
+    for connection in &*connections {
+        *counts.entry(connection.address).or_default() += 1;
+    }
     let use_of = |i: &usize| {
         let ConnectionState {
             last_active,
             is_suspect,
         } = &*connections[*i].state;
-        (!is_suspect.load(Relaxed), last_active.load(Relaxed))
+        let has_majority = 2 * counts[&connections[*i].address] > connections.len();
+        (
+            !is_suspect.load(Relaxed),
+            !has_majority,
+            last_active.load(Relaxed),
+        )
     };
     if let Some(useless) = (0..connections.len()).min_by_key(use_of) {
         connections.swap_remove(useless);
@@ -148,6 +164,7 @@ fn close_one(connections: &mut Vec<Connection>) {
 
 /// A connection, closed when this is dropped.
 struct Connection {
+    address: IpAddr,
     state: Arc<ConnectionState>,
     task: JoinHandle<()>,
 }

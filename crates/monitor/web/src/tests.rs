@@ -423,6 +423,28 @@ fn scrapes_are_answered_while_hundreds_try_passwords() {
 }
 
 #[test]
+fn client_that_fills_the_server_loses_its_own_connections() {
+    let mut server = Server::start(sample());
+    let mut scrape = TcpStream::connect(server.address).unwrap();
+    let runtime = Runtime::new().unwrap();
+    let _silent = runtime.block_on(async {
+        let mut silent = Vec::new();
+        for _ in 0..heartprobe_http::server::MOST {
+            let client = TcpSocket::new_v4().unwrap();
+            client.bind(([127, 0, 0, 2], 0).into()).unwrap();
+            silent.push(client.connect(server.address).await.unwrap());
+        }
+        silent
+    });
+    // Once this is answered, the server has accepted all earlier connections.
+    assert_eq!(server.get("/-/healthy").status, 200);
+    let request = b"GET /metrics HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n";
+    scrape.write_all(request).unwrap();
+    assert_eq!(WebAnswer::read(BufReader::new(scrape)).unwrap().status, 200);
+    server.stop();
+}
+
+#[test]
 fn page_of_another_site_changes_nothing() {
     let mut server = Server::start(sample());
     server.access.send_replace(Arc::new(WebAccess {
