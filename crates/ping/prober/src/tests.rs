@@ -251,6 +251,11 @@ fn host_reached_by_witnesses_is_never_dead() {
     }
 }
 
+/// Returns `--hours` of `cargo xtask simulate`.
+fn host_hours() -> u64 {
+    env::var("HEARTPROBE_HOST_HOURS").map_or(1_000_000, |hours| hours.parse().unwrap())
+}
+
 /// `cargo xtask simulate` runs this test, and those of clusters.
 #[test]
 #[ignore = "takes as long as it is told to"]
@@ -258,7 +263,7 @@ fn every_opinion_is_correct_in_long_runs() {
     let number = |name: &str| env::var(name).ok()?.parse().ok();
     let first: u64 = number("HEARTPROBE_FIRST_SEED").unwrap_or(0);
     let seeds: u64 = number("HEARTPROBE_SEEDS").unwrap_or(1_000);
-    let host_hours: u64 = number("HEARTPROBE_HOST_HOURS").unwrap_or(1_000_000);
+    let host_hours = host_hours();
     hold_all("in trouble", first..first + seeds, Scenario::busy);
     hold_all("pinged by ICMP", first..first + seeds, |seed| {
         Scenario::busy(seed).by_icmp()

@@ -3,7 +3,7 @@
 use heartprobe_fleet::{Class, Probe};
 
 use super::{
-    event, hold,
+    event, hold, host_hours,
     simulation::{
         Figures,
         scenario::{HostPlan, MILLISECOND, SECOND, Scenario, Trouble, usual_settings},
@@ -164,7 +164,9 @@ fn false_deaths_by_loss() {
         )
     };
     let independent = |percent| move |host| Trouble::Loss(host, percent);
-    assert_eq!(row("5 %", 18_000, 1_000, &independent(5)).0, 0);
+    // Each of these seeds has 1,000 host-hours.
+    let seeds = host_hours().div_ceil(1_000);
+    assert_eq!(row("5 %", 18_000, seeds, &independent(5)).0, 0);
     assert!(row("30 %", 3_600, 100, &independent(30)).1 > 10_000.0);
     assert!(row("the first minute of 30 %", 60, 4_000, &independent(30)).1 > 10_000.0);
     row("50 %", 3_600, 50, &independent(50));
