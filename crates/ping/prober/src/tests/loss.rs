@@ -165,7 +165,7 @@ fn false_deaths_by_loss() {
     };
     let independent = |percent| move |host| Trouble::Loss(host, percent);
     // Each of these seeds has 1,000 host-hours.
-    let seeds = host_hours().div_ceil(1_000);
+    let seeds = host_hours().div_ceil(1_000).max(1);
     assert_eq!(row("5 %", 18_000, seeds, &independent(5)).0, 0);
     assert!(row("30 %", 3_600, 100, &independent(30)).1 > 10_000.0);
     assert!(row("the first minute of 30 %", 60, 4_000, &independent(30)).1 > 10_000.0);
