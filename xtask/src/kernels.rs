@@ -79,8 +79,8 @@ const TESTS: [&str; 2] = ["heartprobe_kernel", "e2e"];
 /// The kernels of Debian 12 and of Debian 13; Debian 12 has both.
 const SERIES: [&str; 2] = ["6.1", "6.12"];
 
-/// How long a machine may run.
-const LIMIT: Duration = Duration::from_mins(20);
+/// How long a machine may run. On two slow cores, the steps of the last kernel take 25 minutes.
+const LIMIT: Duration = Duration::from_mins(40);
 
 /// What to run.
 #[derive(clap::Args)]
