@@ -375,8 +375,9 @@ impl<'a> Assignment<'a> {
             let audience = self.hosts.audience_of(headline);
             let mut has_silent: BTreeMap<_, bool> = BTreeMap::new();
             for &host in &decision.hosts {
-                *has_silent.entry(group_of(fleet, host)).or_default() |=
-                    *self.hosts.troubles.condition(host) == HostCondition::Silent
+                let found = has_silent.entry(group_of(fleet, host)).or_default();
+                *found = *found
+                    || *self.hosts.troubles.condition(host) == HostCondition::Silent
                         && !self.hosts.troubles.history(host).is_new()
                         && self.hosts.audience(host) == audience;
             }
