@@ -14,19 +14,19 @@ use super::case::{Outcome, TestCase};
 
 /// End-to-end tests that load a core by themselves, with a large fleet or a browser.
 const HEAVY: &[&str] = &[
-    "e2e accessibility::",
-    "e2e demo::",
-    "e2e kernel_tables::",
-    "e2e mesh::",
-    "e2e notifications::contract::",
-    "e2e notifications::fleet_",
-    "e2e notifications::one_outage",
-    "e2e page::",
-    "e2e probers::",
-    "e2e reload::reload_of_a_large_fleet",
-    "e2e shares::rolling_restart",
-    "e2e simulate::",
-    "e2e simulation::",
+    "e2e views::accessibility::",
+    "e2e usage::demo::",
+    "e2e network::kernel_tables::",
+    "e2e hosts::mesh::",
+    "e2e paging::notifications::contract::",
+    "e2e paging::notifications::fleet_",
+    "e2e paging::notifications::one_outage",
+    "e2e views::page::",
+    "e2e probing::probers::",
+    "e2e monitor::reload::reload_of_a_large_fleet",
+    "e2e cluster::shares::rolling_restart",
+    "e2e usage::simulate::",
+    "e2e network::simulation::",
     "_by_http_shows",
     // Unit tests that limit their own time, so they must not yield the CPU.
     "heartprobe_config tests::many_problems_are_found_fast",
@@ -34,24 +34,24 @@ const HEAVY: &[&str] = &[
 ];
 
 /// End-to-end tests that only compute.
-const COMPUTING: &[&str] = &["e2e alerts::", "e2e documents::"];
+const COMPUTING: &[&str] = &["e2e paging::alerts::", "e2e usage::documents::"];
 
 /// The longest tests. They start in this order, so that none of them ends last.
 const FIRST: &[&str] = &[
-    "e2e silence::",
-    "e2e notifications::",
-    "e2e rolling_upgrade::",
-    "e2e getting_started::",
-    "e2e watchdog::",
-    "e2e demo::story",
-    "e2e archive::",
-    "e2e latency::",
-    "e2e loss::",
-    "e2e one_history::",
-    "e2e storage_",
-    "e2e unread_lists::",
-    "e2e shares::",
-    "e2e services::",
+    "e2e paging::silence::",
+    "e2e paging::notifications::",
+    "e2e releases::rolling_upgrade::",
+    "e2e usage::getting_started::",
+    "e2e paging::watchdog::",
+    "e2e usage::demo::story",
+    "e2e views::archive::",
+    "e2e views::latency::",
+    "e2e probing::loss::",
+    "e2e cluster::one_history::",
+    "e2e releases::storage_",
+    "e2e monitor::unread_lists::",
+    "e2e cluster::shares::",
+    "e2e hosts::services::",
 ];
 
 /// How often the load is measured. Each measurement allows at most one additional test.

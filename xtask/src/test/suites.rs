@@ -90,7 +90,7 @@ impl TestRun<'_> {
             return Ok(StepResult::LeftOut(line.to_owned()));
         }
         let cases = self.cases.iter().filter(|case| {
-            let file = case.name.split("::").next().unwrap_or_default();
+            let file = case.name.split("::").nth(1).unwrap_or_default();
             case.is_e2e() && OF_ALL_ENGINES.contains(&file)
         });
         let cases = cases.map(|case| case.clone().env("HEARTPROBE_TEST_ENGINE", engine));

@@ -1,0 +1,14 @@
+//! What runs on hosts: agents, heartbeats of services, jobs and the mesh.
+
+mod agent;
+mod agent_monitor;
+pub mod agent_program;
+mod beat;
+mod examples;
+mod guard;
+mod hearing;
+mod job_scripts;
+mod jobs;
+mod mesh;
+mod restarts;
+mod services;

@@ -1,0 +1,13 @@
+//! The kernel, the engines, and faults of the monitor's own network.
+
+mod af_xdp;
+mod choice;
+mod engines;
+mod flat_lan;
+mod hooks;
+mod hops;
+mod kernel_tables;
+mod kernels;
+mod outages;
+mod receive_outages;
+mod simulation;

@@ -1,0 +1,12 @@
+//! From an outage to the pager, the restarter and the load balancer.
+
+mod alerts;
+mod balancers;
+mod expiry;
+mod health;
+pub mod incidents;
+mod maintenance;
+mod notifications;
+pub mod silence;
+mod watchdog;
+mod webhooks;

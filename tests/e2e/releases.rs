@@ -1,0 +1,8 @@
+//! What users of earlier releases rely on.
+
+mod compatibility;
+mod old_monitor;
+mod rolling_upgrade;
+mod storage_0_2_0;
+mod storage_0_3_0;
+mod storage_0_4_0;

@@ -1,0 +1,147 @@
+//! A storage folder that version 0.3.0 has written. `answers.json` and `metrics.txt` have parts of
+//! what that version answered just before it was stopped. Change none of these files.
+//!
+//! One host never answered, one was down for a while, and one was marked as known dead. At the end
+//! the rack r1 and one host of r2 were down, and the job `backup` had failed with output.
+
+use std::{
+    fs::{self, File},
+    path::{Path, PathBuf},
+    process::Command,
+    time::{Duration, UNIX_EPOCH},
+};
+
+use heartprobe_tests::{
+    daemon::{Daemon, folder, reflect},
+    metrics::Scrape,
+    net::Net,
+    repository, require_root,
+    server::{Server, VALID},
+};
+use serde_json::Value;
+
+use crate::{
+    paging::incidents::until_recorded,
+    releases::storage_0_2_0::{assert_has, let_pings_pass, replace_in, run},
+};
+
+const DEAD_RACK: &str = "198.19.1.0/24";
+
+/// The files of a release that has lived through this story.
+pub struct Recording {
+    /// Relative to this file.
+    pub folder: &'static str,
+    /// When the monitor was stopped, ns since the Unix epoch.
+    pub stopped: u64,
+    /// The offset of its monotonic clock, likewise.
+    pub clock_offset: u64,
+    /// The end of the period that `answers.json` asks about.
+    pub until: &'static str,
+}
+
+impl Recording {
+    fn file(&self, name: &str) -> PathBuf {
+        repository("tests/e2e/releases")
+            .join(self.folder)
+            .join(name)
+    }
+}
+
+/// Copies the storage, makes its verdicts fresh, and returns its configuration.
+fn copy_storage(recording: &Recording, to: &Path) -> String {
+    run(Command::new("cp")
+        .arg("-RT")
+        .arg(recording.file("storage"))
+        .arg(to));
+    // Its time says until when the history is complete, and git does not keep it.
+    for events in fs::read_dir(to.join("events")).unwrap() {
+        let events = File::open(events.unwrap().path()).unwrap();
+        events
+            .set_modified(UNIX_EPOCH + Duration::from_nanos(recording.stopped))
+            .unwrap();
+    }
+    let now = UNIX_EPOCH.elapsed().unwrap().as_nanos() as u64;
+    let verdicts = to.join("verdicts.json");
+    run(Command::new("gzip")
+        .arg("-d")
+        .arg(to.join("verdicts.json.gz")));
+    for time in [recording.stopped, recording.clock_offset] {
+        replace_in(
+            &verdicts,
+            &time.to_string(),
+            &(time + now - recording.stopped).to_string(),
+        );
+    }
+    run(Command::new("gzip").arg(verdicts));
+    let config = fs::read_to_string(to.join("heartprobe.yml")).unwrap();
+    // A new period counts from now, so no job is overdue however old these files get.
+    config
+        .replace("every: 30d", "every: 31d")
+        .replace("/tmp/messages", to.join("messages").to_str().unwrap())
+}
+
+/// Returns the labels and values of the open incidents. Other labels would be another alert.
+fn alerts(scrape: &Scrape) -> Vec<String> {
+    let open = scrape
+        .all("heartprobe_incident_affected", &[])
+        .filter(|sample| sample.value > 0.0);
+    let mut alerts: Vec<_> = open
+        .map(|sample| format!("{:?} {}", sample.labels, sample.value))
+        .collect();
+    alerts.sort();
+    alerts
+}
+
+#[test]
+fn storage_of_0_3_0_is_opened_whole_and_its_incidents_continue() {
+    require_root!();
+    assert_continued(&Recording {
+        folder: "storage_0_3_0",
+        stopped: 1_798_601_835_252_258_202,
+        clock_offset: 1_798_598_414_142_271_280,
+        until: "2026-12-30T03:37:00Z",
+    });
+}
+
+pub fn assert_continued(recording: &Recording) {
+    let (net, files) = (Net::new(), folder());
+    let (config, messages) = (
+        copy_storage(recording, files.path()),
+        files.path().join("messages"),
+    );
+    let _reflector = reflect(&net.fleet);
+    let _shop = Server::start(&net.fleet, "198.19.4.1:443", Some(VALID));
+    for hosts in [DEAD_RACK, "198.19.2.3", "198.19.3.5", "198.19.3.6"] {
+        net.fleet
+            .ip(&format!("route add blackhole {hosts} table local"));
+    }
+    let daemon = Daemon::run_in(files, &net.monitor, &config);
+    // Longer than it takes to judge every host, to open an incident, and to resolve one.
+    let_pings_pass(&daemon, 16);
+
+    let read = |name| fs::read_to_string(recording.file(name)).unwrap();
+    let answers: Value = serde_json::from_str(&read("answers.json")).unwrap();
+    for (path, released) in answers.as_object().unwrap() {
+        assert_has(&daemon.json(path), released, path);
+    }
+    let behind = daemon.json(&format!("events?state=unknown&until={}", recording.until));
+    assert_eq!(behind["events"][0]["behind"], true);
+    let scrape = daemon.scrape();
+    assert_eq!(
+        alerts(&scrape),
+        alerts(&Scrape::parse(&read("metrics.txt")))
+    );
+    assert!(scrape.pongs("198.19.3.2") > Some(190), "counters go on");
+    for complaint in [
+        "incident opened",
+        "cannot use",
+        "set aside",
+        "too old",
+        "damaged",
+    ] {
+        assert_eq!(daemon.lines_with(complaint), [""; 0]);
+    }
+    net.fleet
+        .ip(&format!("route del blackhole {DEAD_RACK} table local"));
+    until_recorded(&messages, &["end rack=r1"]);
+}

@@ -1,0 +1,15 @@
+//! What people and programs read: the API, the page, metrics, history and reports.
+
+mod accessibility;
+mod api;
+mod archive;
+pub mod dashboards;
+mod events;
+mod graphs;
+mod latency;
+mod page;
+mod prometheus;
+mod reports;
+mod selectors;
+pub mod top;
+mod web_access;

@@ -1,0 +1,167 @@
+//! The web server with TLS and users, as its clients see it.
+
+use std::{
+    fs,
+    io::{self, Read as _, Write as _},
+    net::{TcpListener, TcpStream},
+    process::Output,
+    thread,
+};
+
+use heartprobe_tests::{
+    browser::Browser,
+    config::{after, fleet},
+    daemon::{Daemon, State, folder, heartprobe},
+    net::Net,
+    process::{Process, poll},
+    prometheus::Prometheus,
+    require_root,
+};
+
+const HOST: &str = "198.18.0.2";
+const URL: &str = "https://127.0.0.1:9863";
+
+/// A private key and its certificate for 127.0.0.1, valid until 2126.
+const IDENTITY: &str = include_str!("../../../crates/base/http/src/tests.pem");
+
+/// Everybody's password is `sesame`.
+const WEB: &str = "\
+tls_server_config: {cert_file: identity.pem, key_file: identity.pem, min_version: TLS12}
+http_server_config: {http2: false, headers: {X-Frame-Options: deny}}
+basic_auth_users:
+  ann: $2b$04$abcdefghijklmnopqrstuuinwY/tkBVrn3xrxQI/TgnMHhkvl85RW
+  prometheus: $2b$04$abcdefghijklmnopqrstuuinwY/tkBVrn3xrxQI/TgnMHhkvl85RW
+";
+
+#[test]
+fn prometheus_and_people_need_their_password() {
+    require_root!("prometheus", "promtool");
+    let net = Net::new();
+    let folder = folder();
+    let write = |name: &str, text: &str| {
+        let file = folder.path().join(name);
+        fs::write(&file, text).unwrap();
+        file
+    };
+    let identity = write("identity.pem", IDENTITY);
+    let web = write("web.yml", WEB);
+    let mut promtool = std::process::Command::new("promtool");
+    let checked = promtool.args(["check", "web-config"]).arg(&web).output();
+    let checked = checked.unwrap();
+    assert!(checked.status.success(), "Prometheus reads it: {checked:?}");
+    write("web.yml", &format!("{WEB}operators: [ann]\n"));
+
+    let mut monitor = heartprobe();
+    monitor
+        .args(["run", "--web.listen-address", "127.0.0.1:9863"])
+        .arg("--web.config.file")
+        .arg(&web)
+        .arg("--config.file")
+        .arg(write("heartprobe.yml", &fleet(&[HOST])))
+        .arg("--storage.path")
+        .arg(folder.path());
+    let monitor = Process::start(&net.monitor, &mut monitor);
+
+    let ca = identity.display();
+    let tls = format!("tls_config: {{ca_file: {ca}}}");
+    let job = format!(
+        "- {{job_name: secure, scheme: https, static_configs: [{{targets: ['127.0.0.1:9863']}}], \
+         basic_auth: {{username: prometheus, password: sesame}}, {tls}}}\n"
+    );
+    let prometheus = Prometheus::start_with_jobs(&net.monitor, &job, "");
+    prometheus.until("up{job='secure'}", &["1"]);
+
+    let ask = |user: &str, arguments: &[&str]| -> Output {
+        let login = format!("basic_auth: {{username: {user}, password: sesame}}\n{tls}\n");
+        let mut command = heartprobe();
+        command.args(arguments).args(["--url", URL]);
+        command
+            .arg("--http.config.file")
+            .arg(write("client.yml", &login));
+        net.monitor.enter(|| command.output()).unwrap()
+    };
+    let seen = poll(after(1), || {
+        ask("ann", &["targets"]).status.success().then_some(())
+    });
+    assert!(seen.is_some(), "{}", monitor.stderr());
+    let stranger = ask("eve", &["targets"]);
+    let said = String::from_utf8_lossy(&stranger.stderr);
+    assert_eq!(stranger.status.code(), Some(2), "{said}");
+    assert!(
+        said.contains("a valid user name and password are required"),
+        "{said}"
+    );
+
+    for (url, advice) in [
+        (URL, "--http.config.file"),
+        ("http://127.0.0.1:9863", "begin --url with https://"),
+    ] {
+        for question in [&["status"][..], &["ask", HOST]] {
+            let mut command = heartprobe();
+            command.args(question).args(["--url", url]);
+            let refused = net.monitor.enter(|| command.output()).unwrap();
+            let said = String::from_utf8_lossy(&refused.stderr);
+            assert!(said.contains(advice) && !said.contains("running"), "{said}");
+        }
+    }
+
+    let begin = [
+        "maintenance",
+        "add",
+        HOST,
+        "--for",
+        "1h",
+        "--reason",
+        "test",
+    ];
+    let refused = ask("prometheus", &begin);
+    let said = String::from_utf8_lossy(&refused.stderr);
+    assert_eq!(refused.status.code(), Some(2), "{said}");
+    assert!(said.contains("prometheus can only read"), "{said}");
+    let accepted = ask("ann", &begin);
+    assert!(accepted.status.success(), "{accepted:?}");
+}
+
+/// Passes one request for `/heartprobe` or a path below it to the monitor, without that prefix.
+fn proxy(mut client: TcpStream) -> io::Result<u64> {
+    let mut request = [0; 4096];
+    let length = client.read(&mut request)?;
+    let request = String::from_utf8_lossy(&request[..length]);
+    let path = request.split(' ').nth(1).unwrap_or_default();
+    let path = path
+        .strip_prefix("/heartprobe")
+        .ok_or(io::ErrorKind::NotFound)?;
+    let path = path.trim_start_matches('/');
+    let mut monitor = TcpStream::connect("127.0.0.1:9862")?;
+    write!(
+        monitor,
+        "GET /{path} HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\n\r\n"
+    )?;
+    io::copy(&mut monitor, &mut client)
+}
+
+#[test]
+fn page_works_below_a_path_without_its_last_slash() {
+    require_root!("chromium", "chromedriver");
+    let net = Net::new();
+    let daemon = Daemon::run(&net.monitor, &fleet(&[HOST]));
+    daemon.until_state(HOST, State::Dead);
+    net.monitor.enter(|| {
+        let listener = TcpListener::bind("127.0.0.1:8080").unwrap();
+        thread::spawn(move || {
+            for client in listener.incoming().flatten() {
+                thread::spawn(|| proxy(client));
+            }
+        });
+    });
+    let browser = Browser::start(&net.monitor);
+    let open = |path: &str, shown: &str| {
+        browser.open(&format!("http://127.0.0.1:8080{path}"));
+        browser.until(&format!(
+            "location.href.endsWith('{shown}') && document.querySelector('#monitor').textContent"
+        ));
+    };
+    open("/heartprobe/monitor", "/heartprobe/monitor");
+    open("/heartprobe?state=dead", "/heartprobe/?state=dead");
+    browser.until(&format!("document.body.innerText.includes('{HOST}')"));
+}
