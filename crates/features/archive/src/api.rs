@@ -13,7 +13,7 @@ use axum::{
     routing::get,
 };
 use heartprobe_http::problem::Problem;
-use heartprobe_incidents::IncidentKind;
+use heartprobe_incident_types::IncidentKind;
 use heartprobe_os::clock;
 use heartprobe_web::{
     WebState,

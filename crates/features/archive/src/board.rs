@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use heartprobe_incidents::{Finding, FleetView, IncidentKind};
+use heartprobe_incident_types::{Finding, FleetView, IncidentKind};
 use heartprobe_live::{exposition::text::Text, extension::Extension, incidents::IncidentBoard};
 use heartprobe_os::clock;
 use heartprobe_time::calendar::{self, TimeZone};

@@ -1,6 +1,6 @@
 //! The answers of the API, which the database composes.
 
-use heartprobe_incidents::Severity;
+use heartprobe_incident_types::Severity;
 use heartprobe_live::incidents::report::IncidentReport;
 use serde::{Deserialize, Serialize};
 

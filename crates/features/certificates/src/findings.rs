@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use heartprobe_fleet::{Fleet, Target, label_texts};
-use heartprobe_incidents::{
+use heartprobe_incident_types::{
     Finding, FleetView, HostCondition, IncidentKind, IncidentSettings, Severity, text::number,
 };
 use heartprobe_time::calendar::{self, TimeZone};

@@ -20,7 +20,7 @@ use clap::ArgMatches;
 use heartprobe_cluster::topic::Topic;
 use heartprobe_config::section::Section;
 use heartprobe_feature::{Feature, FeatureConfig, LocalBoxFuture, MonitorHandle, worker::Worker};
-use heartprobe_incidents::{Finding, FleetView};
+use heartprobe_incident_types::{Finding, FleetView};
 use heartprobe_live::{
     exposition::text::Text, extension::Extension, incidents::IncidentBoard, snapshot::Live,
 };

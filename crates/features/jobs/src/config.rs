@@ -9,7 +9,7 @@ use heartprobe_config::{
     section::{Section, SectionSettings},
 };
 use heartprobe_fleet::{Fleet, TargetSearch, matchers::LabelMatchers};
-use heartprobe_incidents::Severity;
+use heartprobe_incident_types::Severity;
 use heartprobe_os::clock;
 use heartprobe_values::{
     duration::rounded,

@@ -12,7 +12,7 @@ use heartprobe_config::section::Section;
 use heartprobe_feature::{Feature, FeatureConfig, LocalBoxFuture, MonitorHandle};
 use heartprobe_fleet::{Fleet, matchers::LabelMatchers};
 use heartprobe_http::{access::CurrentAccess, bind::bind, server_config};
-use heartprobe_incidents::{Finding, FleetView, Headline};
+use heartprobe_incident_types::{Finding, FleetView, Headline};
 use heartprobe_live::{
     exposition::{ScrapePart, text::Text},
     extension::Extension,

@@ -1,6 +1,6 @@
 //! Finds the jobs that need an incident.
 
-use heartprobe_incidents::{
+use heartprobe_incident_types::{
     Finding, FleetView, Headline, HostCondition, IncidentKind, IncidentScope,
 };
 

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, fmt};
 
 use heartprobe_agent::beats::job::job_identity;
 use heartprobe_fleet::{Fleet, LabelSet, Target, label_texts};
-use heartprobe_incidents::Severity;
+use heartprobe_incident_types::Severity;
 use probe_common::{index::TargetIndex, siphash::identity};
 
 use crate::JobSchedule;

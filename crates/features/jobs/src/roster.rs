@@ -8,7 +8,7 @@ use std::{
 
 use heartprobe_cluster::faults::UNWATCHED_AFTER;
 use heartprobe_fleet::Fleet;
-use heartprobe_incidents::{Finding, Severity};
+use heartprobe_incident_types::{Finding, Severity};
 use heartprobe_live::{
     maintenance::{Maintenance, MaintenanceWindows},
     snapshot::Live,

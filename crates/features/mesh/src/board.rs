@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::AtomicU64};
 
 use arc_swap::ArcSwapOption;
-use heartprobe_incidents::MeshFindings;
+use heartprobe_incident_types::MeshFindings;
 
 use crate::{AgentCounts, Mesh, Received, matrix::Matrix};
 

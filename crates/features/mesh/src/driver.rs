@@ -10,7 +10,7 @@ use std::{
 
 use anyhow::Context as _;
 use heartprobe_feature::worker::Worker;
-use heartprobe_incidents::IncidentSettings;
+use heartprobe_incident_types::IncidentSettings;
 use heartprobe_live::{overview::Overview, snapshot::Live};
 use heartprobe_mesh_agent::{PERIOD, wire::LONGEST};
 use heartprobe_net::udp::{Inbox, Outbox, Socket, SocketOptions, Waker, wait};

@@ -5,7 +5,7 @@ use std::{io, sync::Arc};
 use heartprobe_cluster::topic::Topic;
 use heartprobe_config::section::Section;
 use heartprobe_feature::{Feature, FeatureConfig, MonitorHandle};
-use heartprobe_incidents::MeshFindings;
+use heartprobe_incident_types::MeshFindings;
 use heartprobe_live::{
     exposition::{ScrapePart, text::Text},
     extension::Extension,

@@ -5,7 +5,7 @@ mod describe;
 use std::time::Duration;
 
 use heartprobe_fleet::Fleet;
-use heartprobe_incidents::{Headline, IncidentKind, Measurement, MeshFindings, MeshScope};
+use heartprobe_incident_types::{Headline, IncidentKind, Measurement, MeshFindings, MeshScope};
 use heartprobe_mesh_agent::{PERIOD, wire::Arrival};
 
 use crate::{

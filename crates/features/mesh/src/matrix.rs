@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use heartprobe_fleet::TargetId;
-use heartprobe_incidents::MeshScope;
+use heartprobe_incident_types::MeshScope;
 use heartprobe_mesh_agent::PERIOD;
 use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};

@@ -3,7 +3,7 @@
 use std::{hint::black_box, net::SocketAddr, sync::Arc};
 
 use heartprobe_fleet::{Fleet, mix};
-use heartprobe_incidents::{IncidentSettings, MeshFindings};
+use heartprobe_incident_types::{IncidentSettings, MeshFindings};
 use heartprobe_mesh_agent::{
     LEASE, PERIOD, wire,
     wire::{Assignment, Body, Header, Report, WireError},

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, io, sync::atomic::Ordering::Relaxed};
 
-use heartprobe_incidents::{IncidentKind, Measurement, MeshScope};
+use heartprobe_incident_types::{IncidentKind, Measurement, MeshScope};
 use heartprobe_live::exposition::text::Text;
 
 use crate::{

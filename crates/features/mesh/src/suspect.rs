@@ -2,7 +2,7 @@
 
 use foldhash::{HashMap, HashMapExt as _};
 use heartprobe_fleet::Fleet;
-use heartprobe_incidents::MeshScope;
+use heartprobe_incident_types::MeshScope;
 use probe_common::index::TargetIndex;
 
 use crate::{

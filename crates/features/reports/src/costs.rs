@@ -3,7 +3,7 @@
 use std::{collections::HashSet, ops::Range, sync::Arc};
 
 use heartprobe_history::FleetHistory;
-use heartprobe_incidents::{Incident, IncidentKind, IncidentScope, Pattern, Symptom};
+use heartprobe_incident_types::{Incident, IncidentKind, IncidentScope, Pattern, Symptom};
 use heartprobe_time::time_set::overlap;
 
 use super::types::IncidentCost;

@@ -14,7 +14,7 @@ use std::{
 use heartprobe_history::{
     Cohort, FleetHistory, Labels, TargetNumbers, TargetPeriod, describe_shard,
 };
-use heartprobe_incidents::Incident;
+use heartprobe_incident_types::Incident;
 use heartprobe_live::{incidents::archive, snapshot::Live};
 use heartprobe_storage::damage::Damage;
 use heartprobe_time::calendar;

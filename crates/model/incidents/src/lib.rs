@@ -5,40 +5,14 @@
 
 #![forbid(unsafe_code)]
 
-mod domains;
-mod incident;
-mod kind;
 pub mod loss;
-mod measurement;
-mod paging;
-mod path;
 pub mod register;
-mod release;
 pub mod replay;
-mod rule;
-mod scope;
-pub mod search;
-mod settings;
-mod shared;
-pub mod text;
 mod tracker;
-mod view;
 
-pub use self::{
-    domains::Domains,
-    incident::{Evidence, Headline, Incident, LabelValues, Milestone, Pattern, Reference},
-    kind::{IncidentKind, Severity},
-    measurement::Measurement,
-    paging::{Paging, PagingIndex, PagingState},
-    path::{BrokenPath, MeshFindings, MeshScope, ZoneLabels},
-    release::Release,
-    rule::Rule,
-    scope::IncidentScope,
-    settings::{IncidentSettings, SeverityRule},
-    shared::{SharedMembers, SharedOutages},
-    tracker::{Changes, Role, SavedIncidents, Step, Tracker},
-    view::{Finding, FleetView, HostCondition, ServiceFault, ServiceState, Symptom},
-};
+pub use heartprobe_incident_types::*;
+
+pub use self::tracker::{Changes, Role, SavedIncidents, Step, Tracker};
 
 #[cfg(test)]
 mod tests;

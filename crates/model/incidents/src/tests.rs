@@ -1,5 +1,6 @@
 //! The guarantees, and the choice of scopes, in virtual time.
 
+#[path = "../../incident-types/src/churn.rs"]
 pub mod churn;
 mod contract;
 mod fleet;
@@ -8,6 +9,7 @@ mod jobs;
 mod loss;
 mod messy;
 mod paging;
+mod release;
 mod routine;
 mod rules;
 mod scenarios;

@@ -9,7 +9,7 @@ use std::{
 };
 
 use futures_util::future::BoxFuture;
-use heartprobe_incidents::{Headline, Incident};
+use heartprobe_incident_types::{Headline, Incident};
 use heartprobe_live::{
     incidents::{IncidentBoard, Incidents},
     maintenance::Maintenance,

@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use heartprobe_incidents::{SharedMembers, SharedOutages};
+use heartprobe_incident_types::{SharedMembers, SharedOutages};
 use heartprobe_live::maintenance::Maintenance;
 use heartprobe_os::clock;
 use heartprobe_time::Moment;

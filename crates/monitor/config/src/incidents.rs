@@ -3,7 +3,7 @@
 use std::{ops::RangeInclusive, time::Duration};
 
 use heartprobe_fleet::{Group, relabel::is_label_name};
-use heartprobe_incidents::{IncidentKind, IncidentSettings, Severity, SeverityRule};
+use heartprobe_incident_types::{IncidentKind, IncidentSettings, Severity, SeverityRule};
 use heartprobe_verdicts::baseline::SlowPolicy;
 use heartprobe_yaml::{Field, keys};
 

@@ -38,7 +38,7 @@ mod transmit;
 use std::{mem, net::IpAddr, path, sync::Arc};
 
 use heartprobe_fleet::{ChunkedVec, Class, Detail, Fleet, Group, LabelSet, Probe};
-use heartprobe_incidents::IncidentSettings;
+use heartprobe_incident_types::IncidentSettings;
 use heartprobe_live::maintenance::MaintenanceWindows;
 pub use heartprobe_yaml::problem::{Errors, Place};
 use heartprobe_yaml::{

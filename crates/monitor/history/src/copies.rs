@@ -9,7 +9,7 @@ use std::{
     sync::Arc,
 };
 
-use heartprobe_incidents::Incident;
+use heartprobe_incident_types::Incident;
 use heartprobe_os::files::{replace, set_aside};
 use serde::{Deserialize, Serialize};
 

@@ -9,7 +9,7 @@ use std::{
 
 use arc_swap::ArcSwap;
 use heartprobe_fleet::{Fleet, matchers::LabelMatchers};
-use heartprobe_incidents::{Finding, FleetView, Headline, Incident, MeshFindings};
+use heartprobe_incident_types::{Finding, FleetView, Headline, Incident, MeshFindings};
 use serde_json::{Map, Value};
 
 use crate::{

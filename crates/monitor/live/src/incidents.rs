@@ -16,7 +16,9 @@ use std::{
 
 use arc_swap::ArcSwap;
 use heartprobe_fleet::Fleet;
-use heartprobe_incidents::{Domains, Headline, Incident, IncidentSettings, PagingIndex, Release};
+use heartprobe_incident_types::{
+    Domains, Headline, Incident, IncidentSettings, PagingIndex, Release,
+};
 use heartprobe_net::network::Network;
 use heartprobe_os::clock;
 use heartprobe_time::Moment;

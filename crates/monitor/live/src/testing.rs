@@ -267,7 +267,7 @@ pub fn without_ages(text: &str) -> String {
 }
 
 /// Returns an open incident of a rack.
-pub fn incident(id: &str) -> heartprobe_incidents::Incident {
+pub fn incident(id: &str) -> heartprobe_incident_types::Incident {
     let incident = serde_json::json!({
         "headline": {
             "id": id, "kind": "down", "service": null, "scope": {"labels": [["rack", "r7"]]}, "severity": "critical",

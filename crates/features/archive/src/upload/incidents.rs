@@ -7,7 +7,7 @@ use std::{
 };
 
 use heartprobe_history::add_copied_incidents;
-use heartprobe_incidents::{Incident, Release};
+use heartprobe_incident_types::{Incident, Release};
 use heartprobe_live::incidents::{IncidentBoard, RECENT, archive, report::IncidentReport};
 use heartprobe_os::{clock, threads};
 

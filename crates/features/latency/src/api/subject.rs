@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use heartprobe_fleet::{TargetId, label_texts, matchers::LabelMatchers};
 use heartprobe_http::problem::Problem;
-use heartprobe_incidents::Incident;
+use heartprobe_incident_types::Incident;
 use heartprobe_live::{overview::Overview, snapshot::Live};
 use heartprobe_os::threads;
 use heartprobe_web::api::selection::{TargetMatcher, check_work, find_group};

@@ -2,7 +2,7 @@
 
 use foldhash::HashSet;
 use heartprobe_fleet::Fleet;
-use heartprobe_incidents::{BrokenPath, IncidentKind, Measurement, MeshScope, text::number};
+use heartprobe_incident_types::{BrokenPath, IncidentKind, Measurement, MeshScope, text::number};
 use heartprobe_mesh_agent::PERIOD;
 
 use super::Case;

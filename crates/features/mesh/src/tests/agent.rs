@@ -1,6 +1,6 @@
 //! An agent cannot be turned against anybody, and neither side accepts a replay.
 
-use heartprobe_incidents::IncidentSettings;
+use heartprobe_incident_types::IncidentSettings;
 use heartprobe_mesh_agent::{
     agent::{MeshAgent, Route},
     wire,

@@ -1,6 +1,6 @@
 //! What must not open an incident, and the guarantees of those that open.
 
-use heartprobe_incidents::Severity;
+use heartprobe_incident_types::Severity;
 use heartprobe_mesh_agent::{agent::MeshAgent, wire::Report};
 use probe_common::index::TargetIndex;
 

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use heartprobe_fleet::Fleet;
-use heartprobe_incidents::IncidentSettings;
+use heartprobe_incident_types::IncidentSettings;
 use heartprobe_time::Moment;
 
 use super::{KEYS, Shape, fleet};

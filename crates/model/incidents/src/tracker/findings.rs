@@ -395,25 +395,3 @@ impl<'b> Assignment<'_, 'b> {
         describe(open, self.failing, self.step.view.fleet());
     }
 }
-
-impl Finding {
-    /// The id of the finding that the monitor has lost its quorum.
-    pub const QUORUM: &str = "quorum";
-
-    /// Creates the finding that something is not watched, without targets or labels.
-    pub fn unwatched(id: &str, severity: Severity, summary: String, since: u64) -> Self {
-        Self {
-            kind: IncidentKind::Unwatched,
-            id: id.to_owned(),
-            name: id.to_owned(),
-            hosts: 1,
-            fault: "is not watched",
-            summary,
-            since,
-            severity,
-            labels: BTreeMap::new(),
-            targets: Vec::new(),
-            is_explained: false,
-        }
-    }
-}

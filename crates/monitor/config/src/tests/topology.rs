@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use heartprobe_fleet::Fleet;
-use heartprobe_incidents::{IncidentKind, Severity};
+use heartprobe_incident_types::{IncidentKind, Severity};
 use heartprobe_yaml::problem::Problems;
 
 use crate::{Config, parse};

@@ -452,7 +452,7 @@ fn damaged_copy_is_fetched_again_with_its_old_incidents() {
     assert_eq!(monitors[1].report(&window), monitors[0].report(&window));
     let mut found = vec![ended[4].clone()];
     let is_old =
-        |old: &heartprobe_incidents::Incident| old.headline.ended <= ended[4].headline.ended;
+        |old: &heartprobe_incident_types::Incident| old.headline.ended <= ended[4].headline.ended;
     add_copied_incidents(&events, &mut found, 3, &is_old).unwrap();
     assert_eq!(found, [4, 3, 2].map(|number| ended[number].clone()));
 }

@@ -2,7 +2,7 @@
 
 use std::{io, sync::Arc};
 
-use heartprobe_incidents::Incident;
+use heartprobe_incident_types::Incident;
 
 use super::{monitor::IDENTITY, text::Text};
 

@@ -48,7 +48,7 @@ fn open_incident_is_reported_with_the_identity_and_time_of_its_working_monitor()
     const WORKING: &str = "heartprobe_monitor_working_timestamp_seconds";
     let sample = sample();
     let [mut slow, mut ended] = ["slow", "ended"].map(incident);
-    slow.headline.kind = heartprobe_incidents::IncidentKind::Slow;
+    slow.headline.kind = heartprobe_incident_types::IncidentKind::Slow;
     slow.headline.cause = "48 ms, usually 9 ms".to_owned();
     ended.headline.ended = Some(clock::unix_millis());
     sample

@@ -8,7 +8,7 @@ use std::{
     sync::Arc,
 };
 
-use heartprobe_incidents::Incident;
+use heartprobe_incident_types::Incident;
 use heartprobe_storage::damage::Damage;
 
 /// The name of its folder, in the storage folder.

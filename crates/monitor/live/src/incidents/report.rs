@@ -5,7 +5,7 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
-use heartprobe_incidents::{
+use heartprobe_incident_types::{
     Evidence, Incident, IncidentKind, MeshScope, Pattern, Reference, Rule, Severity,
 };
 use serde::{Deserialize, Serialize};

@@ -8,7 +8,7 @@ use axum::{
     response::Response,
     routing::get,
 };
-use heartprobe_incidents::{
+use heartprobe_incident_types::{
     IncidentScope,
     search::{Question, search},
 };

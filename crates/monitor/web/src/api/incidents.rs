@@ -13,7 +13,7 @@ use axum::{
 };
 use heartprobe_fleet::TargetId;
 use heartprobe_http::problem::Problem;
-use heartprobe_incidents::{Incident, IncidentKind, IncidentScope, Measurement, Pattern};
+use heartprobe_incident_types::{Incident, IncidentKind, IncidentScope, Measurement, Pattern};
 use heartprobe_live::{
     incidents::{
         RECENT, archive,
@@ -334,7 +334,7 @@ async fn get_incident(
 
 #[cfg(test)]
 mod tests {
-    use heartprobe_incidents::Severity;
+    use heartprobe_incident_types::Severity;
     use heartprobe_live::testing::incident;
 
     use super::*;

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use heartprobe_incidents::{PagingState, Severity};
+use heartprobe_incident_types::{PagingState, Severity};
 use heartprobe_live::{delivery::Delivery, incidents::report::rfc3339, overview::Overview};
 use heartprobe_verdicts::verdict::State;
 use probe_common::index::TargetIndex;

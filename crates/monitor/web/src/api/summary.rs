@@ -10,7 +10,7 @@ use axum::{
 };
 use heartprobe_fleet::Group;
 use heartprobe_http::problem::Problem;
-use heartprobe_incidents::Incident;
+use heartprobe_incident_types::Incident;
 use heartprobe_live::{
     incidents::report::IncidentReport, overview::Overview, state_counts::CountsByState,
 };

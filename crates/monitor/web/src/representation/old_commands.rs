@@ -4,7 +4,7 @@ use axum::{
     body::Bytes,
     http::{HeaderMap, header},
 };
-use heartprobe_incidents::{IncidentKind, Release};
+use heartprobe_incident_types::{IncidentKind, Release};
 use serde_json::Value;
 
 /// Returns the answer for the sender of a request; `None` if the sender can read it unchanged.

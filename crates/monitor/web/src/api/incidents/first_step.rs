@@ -1,7 +1,7 @@
 //! The first step for an incident. It follows the runbooks, and fits the probe and the cause.
 
 use heartprobe_fleet::{Probe, TargetId};
-use heartprobe_incidents::{Incident, IncidentKind, IncidentScope, Pattern};
+use heartprobe_incident_types::{Incident, IncidentKind, IncidentScope, Pattern};
 use heartprobe_live::incidents::report::IncidentReport;
 use heartprobe_verdicts::{cause::Cause, connection::Failure, rejection::RejectionReason};
 

@@ -12,7 +12,8 @@ use serde::{Deserialize, Serialize};
 use crate::LabelValues;
 
 /// This many hosts fit into a message, even with IPv6 addresses.
-pub(crate) const MAX_SHARED: usize = 600;
+#[doc(hidden)]
+pub const MAX_SHARED: usize = 600;
 
 /// The outages as one monitor sees them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -66,7 +66,8 @@ impl Default for IncidentSettings {
 
 impl IncidentSettings {
     /// Returns the severity of a dead host that has only the labels of its group.
-    pub(crate) fn severity_of_group(&self, group: &Group) -> Severity {
+    #[doc(hidden)]
+    pub fn severity_of_group(&self, group: &Group) -> Severity {
         let rule = self.severities.iter().find(|rule| {
             (rule.kinds.is_empty() || rule.kinds.contains(&IncidentKind::Down))
                 && (rule.groups.is_empty() || rule.groups.iter().any(|name| **name == *group.name))

@@ -40,7 +40,8 @@ pub enum Measurement {
 
 impl Measurement {
     /// Returns the severity of an incident with this scope, if the measure raises it.
-    pub(crate) fn severity(self, scope: &IncidentScope) -> Option<Severity> {
+    #[doc(hidden)]
+    pub fn severity(self, scope: &IncidentScope) -> Option<Severity> {
         let is_shared = !matches!(
             scope,
             IncidentScope::Target(_)
@@ -52,7 +53,8 @@ impl Measurement {
     }
 
     /// Returns whether it differs by more than noise from an earlier one.
-    pub(crate) fn differs_from(self, earlier: Self) -> bool {
+    #[doc(hidden)]
+    pub fn differs_from(self, earlier: Self) -> bool {
         let is_far = |one: u32, other: u32| one.abs_diff(other) > other / 10;
         match (self, earlier) {
             (

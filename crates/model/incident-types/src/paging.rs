@@ -50,7 +50,8 @@ pub struct Paging {
 
 /// What a host waits for.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Wait {
+#[doc(hidden)]
+pub enum Wait {
     Gathering,
     Deadline,
     Backoff,
@@ -59,7 +60,8 @@ pub(crate) enum Wait {
 }
 
 #[derive(Clone, Debug)]
-pub(crate) enum Entry {
+#[doc(hidden)]
+pub enum Entry {
     Waiting(Wait, u64, Severity),
     Maintenance,
     Booting,
@@ -71,11 +73,15 @@ pub(crate) enum Entry {
 /// The paging states of all hosts that are out of service, at one moment.
 #[derive(Debug, Default)]
 pub struct PagingIndex {
-    pub(crate) fleet: Arc<Fleet>,
+    #[doc(hidden)]
+    pub fleet: Arc<Fleet>,
     /// Each incident of an outage with its hosts, in ascending order. These take precedence.
-    pub(crate) counted: Vec<(Arc<Incident>, Vec<TargetIndex>)>,
-    pub(crate) entries: HashMap<TargetIndex, Entry>,
-    pub(crate) moves: BTreeMap<u64, u64>,
+    #[doc(hidden)]
+    pub counted: Vec<(Arc<Incident>, Vec<TargetIndex>)>,
+    #[doc(hidden)]
+    pub entries: HashMap<TargetIndex, Entry>,
+    #[doc(hidden)]
+    pub moves: BTreeMap<u64, u64>,
 }
 
 impl PagingIndex {

@@ -42,7 +42,8 @@ pub enum Rule {
 
 impl Rule {
     /// Returns whether its pages count hosts that were removed while they were unannounced.
-    pub(crate) const fn counts_removed(self) -> bool {
+    #[doc(hidden)]
+    pub const fn counts_removed(self) -> bool {
         matches!(self, Self::Half | Self::HalfUnanswered | Self::NoneUp)
     }
 

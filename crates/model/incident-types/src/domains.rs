@@ -17,14 +17,17 @@ use crate::IncidentScope;
 type Label = (Arc<str>, Arc<str>);
 
 /// The number of a domain.
-pub(crate) type Domain = usize;
+#[doc(hidden)]
+pub type Domain = usize;
 
 /// The domains that some hosts share, and the number of these hosts.
-pub(crate) type CohortRun<'a> = (&'a [Domain], u32);
+#[doc(hidden)]
+pub type CohortRun<'a> = (&'a [Domain], u32);
 
 /// What is known of a domain.
 #[derive(Clone, Debug)]
-pub(crate) struct DomainInfo {
+#[doc(hidden)]
+pub struct DomainInfo {
     pub scope: IncidentScope,
     pub size: u32,
     /// The switch or router, if the domain consists of it and the hosts behind it.
@@ -35,7 +38,8 @@ pub(crate) struct DomainInfo {
 
 /// Hosts that are in the same domains.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Cohort {
+#[doc(hidden)]
+pub struct Cohort {
     pub domains: Box<[Domain]>,
     pub hosts: u32,
 }
@@ -44,13 +48,16 @@ pub(crate) struct Cohort {
 #[derive(Clone, Debug, Default)]
 pub struct Domains {
     fleet: Arc<Fleet>,
-    pub(crate) all: Vec<DomainInfo>,
-    pub(crate) hosts: u32,
+    #[doc(hidden)]
+    pub all: Vec<DomainInfo>,
+    #[doc(hidden)]
+    pub hosts: u32,
     numbers: HashMap<IncidentScope, Domain>,
     of_label: HashMap<Label, Domain>,
     of_class: Vec<Vec<Domain>>,
     /// The first one is empty, and stands for free indexes.
-    pub(crate) cohorts: Vec<Cohort>,
+    #[doc(hidden)]
+    pub cohorts: Vec<Cohort>,
     /// Patches leave empty and duplicate cohorts behind, up to this number of all.
     max_cohorts: usize,
     /// By target.
@@ -59,7 +66,8 @@ pub struct Domains {
 }
 
 /// A scope in the numbers of one index.
-pub(crate) enum Extent {
+#[doc(hidden)]
+pub enum Extent {
     Host(TargetIndex),
     /// The hosts that are in all of these.
     Domains(Vec<Domain>),
@@ -92,19 +100,22 @@ impl Domains {
     }
 
     /// Returns the number of a host's cohort.
-    pub(crate) fn cohort(&self, host: TargetIndex) -> usize {
+    #[doc(hidden)]
+    pub fn cohort(&self, host: TargetIndex) -> usize {
         self.cohort_of
             .get(host.get())
             .map_or(0, |&cohort| cohort as usize)
     }
 
     /// Returns the domains of a host.
-    pub(crate) fn of(&self, host: TargetIndex) -> &[Domain] {
+    #[doc(hidden)]
+    pub fn of(&self, host: TargetIndex) -> &[Domain] {
         &self.cohorts[self.cohort(host)].domains
     }
 
     /// Groups consecutive hosts of one cohort. Neighbours usually share theirs.
-    pub(crate) fn runs(&self, hosts: &[TargetIndex]) -> Vec<CohortRun<'_>> {
+    #[doc(hidden)]
+    pub fn runs(&self, hosts: &[TargetIndex]) -> Vec<CohortRun<'_>> {
         // With a loop for each lookup, the CPU overlaps the cache misses.
         let cohorts: Vec<_> = hosts.iter().map(|&host| self.cohort(host) as u32).collect();
         let run = |same: &[u32]| (&*self.cohorts[same[0] as usize].domains, same.len() as u32);
@@ -112,10 +123,8 @@ impl Domains {
     }
 
     /// Returns each domain of some hosts with their number in it, in ascending order.
-    pub(crate) fn tally<'a>(
-        &self,
-        runs: impl Iterator<Item = CohortRun<'a>>,
-    ) -> Vec<(Domain, u32)> {
+    #[doc(hidden)]
+    pub fn tally<'a>(&self, runs: impl Iterator<Item = CohortRun<'a>>) -> Vec<(Domain, u32)> {
         let (mut counts, mut found) = (vec![0; self.all.len()], Vec::new());
         for (domains, hosts) in runs.filter(|run| run.1 > 0) {
             for &domain in domains {
@@ -133,7 +142,8 @@ impl Domains {
     }
 
     /// Returns the hosts whose domains are `wanted`, in ascending order.
-    pub(crate) fn hosts_in(&self, wanted: &dyn Fn(&[Domain]) -> bool) -> Vec<TargetIndex> {
+    #[doc(hidden)]
+    pub fn hosts_in(&self, wanted: &dyn Fn(&[Domain]) -> bool) -> Vec<TargetIndex> {
         let is_wanted = |cohort: &Cohort| cohort.hosts > 0 && wanted(&cohort.domains);
         let is_wanted: Vec<_> = self.cohorts.iter().map(is_wanted).collect();
         let mut hosts = Vec::new();
@@ -146,12 +156,14 @@ impl Domains {
     }
 
     /// Returns the domain behind a host, if it is a parent.
-    pub(crate) fn as_parent(&self, host: TargetIndex) -> Option<Domain> {
+    #[doc(hidden)]
+    pub fn as_parent(&self, host: TargetIndex) -> Option<Domain> {
         self.of_parent.get(&host).copied()
     }
 
     /// Returns the parents of a host, their parents, and so on.
-    pub(crate) fn ancestors(&self, host: TargetIndex) -> impl Iterator<Item = TargetIndex> {
+    #[doc(hidden)]
+    pub fn ancestors(&self, host: TargetIndex) -> impl Iterator<Item = TargetIndex> {
         let domains = self
             .fleet
             .target(host)
@@ -162,13 +174,15 @@ impl Domains {
 
     /// Returns whether a parent that failed together with `hosts` of its descendants is their cause. If most hosts behind it are fine,
     /// or fail later, the parent's failure is a separate outage.
-    pub(crate) fn serves_mostly(&self, parent: TargetIndex, hosts: usize) -> bool {
+    #[doc(hidden)]
+    pub fn serves_mostly(&self, parent: TargetIndex, hosts: usize) -> bool {
         self.as_parent(parent)
             .is_some_and(|domain| self.all[domain].size as usize <= 2 * hosts)
     }
 
     /// Returns the narrowest label or network that has all these hosts, or else the fleet.
-    pub(crate) fn narrowest(&self, hosts: &[TargetIndex], topology: &[String]) -> IncidentScope {
+    #[doc(hidden)]
+    pub fn narrowest(&self, hosts: &[TargetIndex], topology: &[String]) -> IncidentScope {
         let mut common: Vec<_> = hosts
             .iter()
             .take(1)
@@ -197,7 +211,8 @@ impl Domains {
     }
 
     /// Returns the number of hosts in a scope.
-    pub(crate) fn size(&self, extent: &Extent) -> u32 {
+    #[doc(hidden)]
+    pub fn size(&self, extent: &Extent) -> u32 {
         match extent {
             Extent::Domains(domains) if domains.len() == 1 => self.all[domains[0]].size,
             _ => self.hosts_of(extent).len() as u32,
@@ -217,7 +232,8 @@ impl Domains {
     }
 
     /// Returns one label of a scope if that selects the same hosts, as a unique rack name does.
-    pub(crate) fn simplify(&self, scope: &IncidentScope) -> IncidentScope {
+    #[doc(hidden)]
+    pub fn simplify(&self, scope: &IncidentScope) -> IncidentScope {
         let IncidentScope::Labels(labels) = scope else {
             return scope.clone();
         };
@@ -229,7 +245,8 @@ impl Domains {
         same.unwrap_or_else(|| scope.clone())
     }
 
-    pub(crate) fn extent(&self, scope: &IncidentScope) -> Extent {
+    #[doc(hidden)]
+    pub fn extent(&self, scope: &IncidentScope) -> Extent {
         let find = |scope: &IncidentScope| self.numbers.get(scope).copied();
         let extent = match scope {
             IncidentScope::Target(id) => self.fleet.find(id).map(Extent::Host),
@@ -245,7 +262,8 @@ impl Domains {
         extent.unwrap_or(Extent::Empty)
     }
 
-    pub(crate) fn contains(&self, extent: &Extent, host: TargetIndex) -> bool {
+    #[doc(hidden)]
+    pub fn contains(&self, extent: &Extent, host: TargetIndex) -> bool {
         match extent {
             Extent::Host(only) => *only == host,
             Extent::Domains(domains) => domains.iter().all(|domain| self.of(host).contains(domain)),
@@ -258,18 +276,21 @@ impl Domains {
     }
 
     /// Returns a test for whether a host is in a scope.
-    pub(crate) fn scope_filter(&self, scope: &IncidentScope) -> impl Fn(TargetIndex) -> bool {
+    #[doc(hidden)]
+    pub fn scope_filter(&self, scope: &IncidentScope) -> impl Fn(TargetIndex) -> bool {
         let (is_unbounded, extent) = (scope.is_unbounded(), self.extent(scope));
         move |host| is_unbounded || self.contains(&extent, host)
     }
 
     /// Returns the labels that all hosts of a scope have.
-    pub(crate) fn shared_labels(&self, extent: &Extent) -> BTreeMap<String, String> {
+    #[doc(hidden)]
+    pub fn shared_labels(&self, extent: &Extent) -> BTreeMap<String, String> {
         self.labels_of(&self.hosts_of(extent))
     }
 
     /// Returns the labels that all these hosts have. `group` counts as one.
-    pub(crate) fn labels_of(&self, hosts: &[TargetIndex]) -> BTreeMap<String, String> {
+    #[doc(hidden)]
+    pub fn labels_of(&self, hosts: &[TargetIndex]) -> BTreeMap<String, String> {
         let fleet = &*self.fleet;
         let labels_of = |target: &'_ Target| -> Vec<(Arc<str>, Arc<str>)> {
             let group = ("group".into(), fleet.group_of(target).name.clone());

@@ -97,17 +97,20 @@ impl IncidentKind {
     }
 
     /// Returns whether no answer arrives from a host with this symptom.
-    pub(crate) const fn is_silence(self) -> bool {
+    #[doc(hidden)]
+    pub const fn is_silence(self) -> bool {
         matches!(self, Self::Down | Self::Unwatched)
     }
 
-    pub(crate) const fn is_of_services(self) -> bool {
+    #[doc(hidden)]
+    pub const fn is_of_services(self) -> bool {
         matches!(self, Self::Zombie | Self::Service)
     }
 
     /// Returns whether its severity changes while the fault lasts. Each severity then has an incident of its own, because only a new
     /// alert pages.
-    pub(crate) const fn escalates(self) -> bool {
+    #[doc(hidden)]
+    pub const fn escalates(self) -> bool {
         matches!(self, Self::Certificate | Self::Unwatched)
     }
 

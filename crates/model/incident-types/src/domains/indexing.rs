@@ -259,7 +259,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::tests::churn::fleets;
+    use crate::churn::fleets;
 
     /// Returns the size, the hosts and the overlaps of each scope.
     fn describe(domains: &Domains) -> BTreeMap<String, impl PartialEq + std::fmt::Debug> {

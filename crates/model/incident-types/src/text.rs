@@ -6,9 +6,11 @@ use probe_common::siphash::identity;
 use crate::{Headline, Incident, IncidentKind, IncidentScope, Measurement, Pattern};
 
 /// Begins the cause of an incident that names its hosts.
-pub(crate) const NAMELY: &str = "namely ";
+#[doc(hidden)]
+pub const NAMELY: &str = "namely ";
 /// In a total, precedes the part of one owner. The shipped alert rules look for it.
-pub(crate) const INCLUDING: &str = ", including ";
+#[doc(hidden)]
+pub const INCLUDING: &str = ", including ";
 
 /// What texts and links depend on.
 #[derive(Clone, Debug)]
@@ -29,7 +31,8 @@ impl Locale {
     }
 
     /// Gives a new headline its id, its link and its time of day.
-    pub(crate) fn complete(&self, draft: Headline) -> Headline {
+    #[doc(hidden)]
+    pub fn complete(&self, draft: Headline) -> Headline {
         // Two monitors must not give one id to different labels.
         let id = format!("{:012x}", identity(&format!("{draft:?}")) >> 16);
         Headline {
@@ -41,7 +44,8 @@ impl Locale {
     }
 
     /// Writes the summary and the note of an incident. `detail` is what is wrong now with a job or a path.
-    pub(crate) fn describe(&self, incident: &mut Incident, detail: &str) {
+    #[doc(hidden)]
+    pub fn describe(&self, incident: &mut Incident, detail: &str) {
         let headline = &incident.headline;
         let (scope, since) = (headline.scope_text(), &headline.since_text);
         let repeats = repeats(incident);
@@ -213,7 +217,8 @@ fn afterword(incident: &Incident) -> Vec<String> {
 }
 
 /// Returns the first `most` names of a list: `web-1, web-2 and 16 more`.
-pub(crate) fn names(mut names: impl ExactSizeIterator<Item = String>, most: usize) -> String {
+#[doc(hidden)]
+pub fn names(mut names: impl ExactSizeIterator<Item = String>, most: usize) -> String {
     let mut shown: Vec<_> = names.by_ref().take(most).collect();
     let last = match names.len() {
         0 if shown.len() < 2 => return shown.concat(),

@@ -105,7 +105,8 @@ pub struct Headline {
 
 impl Headline {
     /// Returns one that [`Locale::complete`](crate::text::Locale::complete) has yet to give an id.
-    pub(crate) const fn draft(
+    #[doc(hidden)]
+    pub const fn draft(
         kind: IncidentKind,
         scope: IncidentScope,
         severity: Severity,
@@ -154,12 +155,14 @@ impl Headline {
     }
 
     /// Orders scopes from narrow to wide.
-    pub(crate) const fn width(&self) -> (bool, u32) {
+    #[doc(hidden)]
+    pub const fn width(&self) -> (bool, u32) {
         (self.scope.is_unbounded(), self.total)
     }
 
     /// Returns whether both describe the same outage.
-    pub(crate) fn is_alike(&self, other: &Self) -> bool {
+    #[doc(hidden)]
+    pub fn is_alike(&self, other: &Self) -> bool {
         (self.kind, self.severity, self.pattern, self.wave)
             == (other.kind, other.severity, other.pattern, other.wave)
             && (&self.service, &self.scope) == (&other.service, &other.scope)
@@ -174,7 +177,8 @@ impl Headline {
     }
 
     /// Returns whether it reports hosts that are out of service, and is no ticket for routine work.
-    pub(crate) fn is_outage_of_hosts(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_outage_of_hosts(&self) -> bool {
         self.kind.is_outage() && self.pattern == Pattern::Outage && self.is_of_hosts()
     }
 
@@ -189,11 +193,13 @@ impl Headline {
     }
 
     /// Returns whether it is about one host.
-    pub(crate) const fn is_single(&self) -> bool {
+    #[doc(hidden)]
+    pub const fn is_single(&self) -> bool {
         matches!(self.scope, IncidentScope::Target(_))
     }
 
-    pub(crate) fn reference(&self) -> Reference {
+    #[doc(hidden)]
+    pub fn reference(&self) -> Reference {
         Reference {
             id: self.id.clone(),
             scope: self.scope_text(),
@@ -256,7 +262,8 @@ pub struct Incident {
 
 impl Incident {
     /// Creates one that affects nobody yet.
-    pub(crate) fn new(headline: Headline) -> Self {
+    #[doc(hidden)]
+    pub fn new(headline: Headline) -> Self {
         Self {
             headline,
             summary: String::new(),
@@ -282,7 +289,8 @@ impl Incident {
     }
 
     /// Returns what was last known to be wrong with a finding or a path.
-    pub(crate) fn detail(&self) -> &str {
+    #[doc(hidden)]
+    pub fn detail(&self) -> &str {
         match self.headline.scope.finding() {
             Some(_) => &self.summary,
             None => &self.headline.cause,
@@ -290,7 +298,8 @@ impl Incident {
     }
 
     /// Records the group and the labels of a member.
-    pub(crate) fn note_labels<'a>(
+    #[doc(hidden)]
+    pub fn note_labels<'a>(
         &mut self,
         group: Option<&str>,
         labels: impl Iterator<Item = (&'a str, &'a str)>,
@@ -302,14 +311,16 @@ impl Incident {
     }
 
     /// Lists a member, unless enough are listed.
-    pub(crate) fn name_member(&mut self, id: impl FnOnce() -> TargetId) {
+    #[doc(hidden)]
+    pub fn name_member(&mut self, id: impl FnOnce() -> TargetId) {
         let id = (self.members.len() < NAMED).then(id);
         let new = id.filter(|id| !self.members.contains(id));
         self.members.extend(new);
     }
 
     /// Adds a milestone. Quick changes in one direction replace each other, and the first one always stays.
-    pub(crate) fn add_milestone(&mut self, next: Milestone) {
+    #[doc(hidden)]
+    pub fn add_milestone(&mut self, next: Milestone) {
         match &mut self.timeline[..] {
             [.., before, last]
                 if next.time < last.time + MILESTONE_STEP.as_millis() as u64
@@ -325,14 +336,16 @@ impl Incident {
     }
 
     /// Returns whether more members are affected than at some earlier time.
-    pub(crate) fn has_grown(&self) -> bool {
+    #[doc(hidden)]
+    pub fn has_grown(&self) -> bool {
         self.timeline
             .iter()
             .any(|earlier| earlier.affected < self.affected)
     }
 
     /// Returns when the number of affected members last rose.
-    pub(crate) fn last_growth(&self) -> u64 {
+    #[doc(hidden)]
+    pub fn last_growth(&self) -> u64 {
         let mut steps = self.timeline.windows(2).rev();
         let rise = steps.find(|step| step[1].affected > step[0].affected);
         rise.map_or(self.headline.opened, |step| step[1].time)
@@ -390,7 +403,8 @@ impl LabelValues {
         }
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
+    #[doc(hidden)]
+    pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
         self.0
             .iter()
             .flat_map(|(name, values)| values.iter().map(|value| (&**name, &**value)))

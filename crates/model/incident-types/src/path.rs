@@ -37,7 +37,8 @@ impl MeshScope {
     }
 
     /// Returns which end of the path a host is at, 0 or 1. "All other zones" does not count as an end of an uplink.
-    pub(crate) fn end_of(&self, fleet: &Fleet, target: &Target) -> Option<usize> {
+    #[doc(hidden)]
+    pub fn end_of(&self, fleet: &Fleet, target: &Target) -> Option<usize> {
         let is_in = |zone: &ZoneLabels| {
             zone.iter()
                 .all(|(name, value)| fleet.label_of(target, name).unwrap_or_default() == value)

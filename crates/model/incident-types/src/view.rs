@@ -202,3 +202,25 @@ pub struct Finding {
     /// Whether its host is down or in maintenance. Then no incident opens, but an open one stays.
     pub is_explained: bool,
 }
+
+impl Finding {
+    /// The id of the finding that the monitor has lost its quorum.
+    pub const QUORUM: &str = "quorum";
+
+    /// Creates the finding that something is not watched, without targets or labels.
+    pub fn unwatched(id: &str, severity: Severity, summary: String, since: u64) -> Self {
+        Self {
+            kind: IncidentKind::Unwatched,
+            id: id.to_owned(),
+            name: id.to_owned(),
+            hosts: 1,
+            fault: "is not watched",
+            summary,
+            since,
+            severity,
+            labels: BTreeMap::new(),
+            targets: Vec::new(),
+            is_explained: false,
+        }
+    }
+}

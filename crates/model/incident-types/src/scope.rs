@@ -50,7 +50,8 @@ impl IncidentScope {
     }
 
     /// Returns the scope of a [`Finding`](crate::Finding) with this kind and id.
-    pub(crate) const fn of_finding(kind: IncidentKind, id: String) -> Self {
+    #[doc(hidden)]
+    pub const fn of_finding(kind: IncidentKind, id: String) -> Self {
         match kind {
             IncidentKind::Cluster => Self::Cluster(id),
             IncidentKind::Certificate => Self::Certificate(id),
@@ -81,19 +82,22 @@ impl IncidentScope {
     }
 
     /// Returns whether any host can be in it.
-    pub(crate) const fn is_unbounded(&self) -> bool {
+    #[doc(hidden)]
+    pub const fn is_unbounded(&self) -> bool {
         matches!(self, Self::Fleet | Self::Other | Self::Unwatched(_))
     }
 
     /// Returns whether it can have several incidents of one kind at a time, each with other members.
-    pub(crate) fn has_waves(&self) -> bool {
+    #[doc(hidden)]
+    pub fn has_waves(&self) -> bool {
         match self {
             Self::Target(_) | Self::Mesh(_) | Self::Certificate(_) => false,
             _ => self.finding().is_none_or(|id| id.starts_with("*/")),
         }
     }
 
-    pub(crate) fn label(name: &str, value: &str) -> Self {
+    #[doc(hidden)]
+    pub fn label(name: &str, value: &str) -> Self {
         Self::Labels(vec![(name.to_owned(), value.to_owned())])
     }
 }

@@ -112,7 +112,8 @@ struct Search<'a> {
 }
 
 /// Returns the log-likelihood of k bad hosts among n, at their own rate.
-pub(crate) fn likelihood(k: u32, n: u32) -> f64 {
+#[doc(hidden)]
+pub fn likelihood(k: u32, n: u32) -> f64 {
     let term = |count: u32| match count {
         0 => 0.0,
         _ => f64::from(count) * (f64::from(count) / f64::from(n)).ln(),

@@ -1,0 +1,44 @@
+//! Incidents, their scopes and their wording, for the crates that read them.
+//!
+//! [`search`] finds the scope that explains a set of hosts, among the failure [`Domains`] of a
+//! fleet. The crate does no I/O and has no clock.
+//!
+//! The tracker is in `heartprobe-incidents`, so that a change of it rebuilds few crates. Items that
+//! are hidden from this documentation serve only the tracker, and may change in any release.
+
+#![forbid(unsafe_code)]
+
+#[cfg(test)]
+mod churn;
+#[doc(hidden)]
+pub mod domains;
+mod incident;
+mod kind;
+mod measurement;
+#[doc(hidden)]
+pub mod paging;
+mod path;
+mod release;
+mod rule;
+mod scope;
+pub mod search;
+mod settings;
+#[doc(hidden)]
+pub mod shared;
+pub mod text;
+mod view;
+
+pub use self::{
+    domains::Domains,
+    incident::{Evidence, Headline, Incident, LabelValues, Milestone, Pattern, Reference},
+    kind::{IncidentKind, Severity},
+    measurement::Measurement,
+    paging::{Paging, PagingIndex, PagingState},
+    path::{BrokenPath, MeshFindings, MeshScope, ZoneLabels},
+    release::Release,
+    rule::Rule,
+    scope::IncidentScope,
+    settings::{IncidentSettings, SeverityRule},
+    shared::{SharedMembers, SharedOutages},
+    view::{Finding, FleetView, HostCondition, ServiceFault, ServiceState, Symptom},
+};

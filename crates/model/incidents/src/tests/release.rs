@@ -1,0 +1,92 @@
+//! Incidents as other releases read and write them.
+
+use serde_json::{Value, json};
+
+use crate::{
+    Headline, Incident, IncidentKind, IncidentScope, Measurement, Pattern, Release, SavedIncidents,
+    Severity, Tracker, text::Locale,
+};
+
+fn headline(kind: IncidentKind) -> Headline {
+    let scope = match kind {
+        IncidentKind::Down => IncidentScope::Gateway([192, 0, 2, 1].into()),
+        _ => IncidentScope::of_finding(kind, "a: b".into()),
+    };
+    Headline::draft(kind, scope, Severity::Warning, 1, 2)
+}
+
+fn of_later_release() -> Value {
+    let mut later = json!(Incident::new(headline(IncidentKind::Down)));
+    later["measurement"] = json!({"heat": {"kelvin": 350}});
+    later["headline"]["scope"] = json!({"aisle": [1, 2]});
+    for field in ["kind", "severity", "pattern", "new_field"] {
+        later["headline"][field] = "later".into();
+    }
+    later
+}
+
+#[test]
+fn incident_of_a_later_release_is_read() {
+    let Incident {
+        headline,
+        measurement,
+        ..
+    } = serde_json::from_value(of_later_release()).unwrap();
+    assert_eq!(
+        (headline.kind, headline.scope),
+        (IncidentKind::Unknown, IncidentScope::Unknown)
+    );
+    assert_eq!(
+        (headline.severity, headline.pattern),
+        (Severity::Critical, Pattern::Outage)
+    );
+    assert_eq!(measurement, None);
+}
+
+#[test]
+fn downgrade_is_reversible() {
+    for kind in IncidentKind::ALL {
+        let mut changed = headline(kind);
+        changed.downgrade(Release::V0_2);
+        assert!(Release::V0_2.knows(changed.kind));
+        changed.upgrade();
+        assert_eq!(changed, headline(kind));
+    }
+}
+
+#[test]
+fn saved_incidents_hide_newer_kinds_and_lose_only_unknown_ones() {
+    use IncidentKind::{Certificate, Down, Job, Unwatched};
+    let kinds = [Down, Job, Certificate, Unwatched];
+    let incidents = kinds.map(|kind| json!(Incident::new(headline(kind))));
+    let open: Vec<_> = (incidents.into_iter().chain([of_later_release()]))
+        .map(|incident| json!({"incident": incident, "affected": [], "recovering": []}))
+        .collect();
+    let saved: SavedIncidents = serde_json::from_value(json!({"open": open})).unwrap();
+    for (release, visible) in [(Release::V0_2, 1), (Release::V0_3, 3)] {
+        let file = json!(saved.clone().for_release(release));
+        assert_eq!(file["open"].as_array().unwrap().len(), visible);
+        assert_eq!(file["jobs"].is_array(), release == Release::V0_2);
+        let locale = Locale {
+            zone: jiff::tz::TimeZone::UTC,
+            url: String::new(),
+        };
+        let tracker = Tracker::new(locale, serde_json::from_value(file).unwrap(), [].into());
+        let mut restored: Vec<_> = tracker.open().iter().map(|one| one.headline.kind).collect();
+        restored.sort();
+        assert_eq!(restored, kinds);
+    }
+}
+
+#[test]
+fn unusual_delay_is_recognised() {
+    let mut slow = headline(IncidentKind::Slow);
+    slow.cause = "answers late, after 900 ms".into();
+    assert!(!slow.is_slower_than_usual());
+    slow.cause = Measurement::Slow {
+        micros: 9_000,
+        usual_micros: 300,
+    }
+    .to_string();
+    assert!(slow.is_slower_than_usual());
+}
