@@ -1,6 +1,6 @@
 //! heartprobe's own commands: `cargo xtask setup | build-ebpf | test | simulate | soak | fuzz | kernels | bench | dashboards |
 //! package | pictures`.
-#![forbid(unsafe_code)]
+#![deny(unsafe_code)]
 
 mod apt;
 mod architecture;

@@ -13,7 +13,7 @@ const DEMO: &str = "commands::demo::picture::draw_the_terminal";
 pub fn run(root: &Path) -> Result<()> {
     let cargo = |arguments: &[&str]| {
         let mut cargo = process::cargo();
-        let all = ["--workspace", "--locked"];
+        let all = ["--workspace", "--locked", "--profile", "test"];
         cargo.current_dir(root).args(arguments).args(all);
         cargo
     };

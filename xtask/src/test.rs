@@ -3,7 +3,9 @@
 
 mod case;
 mod features;
+mod isolation;
 mod lint;
+mod programs;
 mod public_copy;
 mod release;
 mod schedule;
@@ -14,9 +16,10 @@ mod upgrade;
 
 use std::{panic::resume_unwind, path::Path, thread};
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use clap::ValueEnum;
 
+pub use self::{isolation::isolate, programs::BUILD_E2E};
 use self::{
     steps::{StepResult, TestRun},
     suites::RAW_ENGINES,
@@ -36,7 +39,7 @@ pub struct TestOptions {
     /// Run these parts instead of unit and e2e
     #[arg(long, value_enum, value_delimiter = ',', value_name = "PART")]
     only: Vec<TestPart>,
-    /// Run all parts
+    /// Run all parts, or with --only, run those at full size
     #[arg(long)]
     full: bool,
 }
@@ -50,7 +53,7 @@ pub enum TestPart {
     Unit,
     /// The daemon in network namespaces; most of these tests need root
     E2e,
-    /// All seeds of the slowest simulations, of which the unit tests run a quarter
+    /// Fixed seeds of the simulator of whole monitors, and more seeds of the slowest unit tests
     Seeds,
     /// The end-to-end tests that hold for every engine, with AF_XDP and with live frames; needs root
     Engines,
@@ -89,115 +92,170 @@ impl TestPart {
             Self::Package => &[setup::TESTS, setup::KERNELS, setup::PACKAGES],
         }
     }
-
-    fn runs_test_cases(self) -> bool {
-        matches!(self, Self::Unit | Self::E2e | Self::Seeds | Self::Engines)
-    }
 }
 
-/// Runs the parts until one fails, and prints a summary.
-pub fn run(root: &Path, options: &TestOptions) -> Result<()> {
-    let parts = match options.only.as_slice() {
-        [] if options.full => TestPart::value_variants(),
-        [] => &[TestPart::Unit, TestPart::E2e],
-        only => only,
-    };
-    let mut run = TestRun::new(root)?;
-    let result = prepare(&mut run, parts, &options.names)
-        .and_then(|()| run_parts(&mut run, parts, options.full));
-    run.close();
-    result
-}
-
-fn run_parts(run: &mut TestRun<'_>, parts: &[TestPart], full: bool) -> Result<()> {
-    let root = run.root;
-    let wants = |part| parts.contains(&part);
-    let done = |()| StepResult::Done;
-    if wants(TestPart::Lint) {
-        lint_with_tools(run)?;
-    }
-    if wants(TestPart::Dependencies) {
-        run.step("dependencies", TestRun::dependencies)?;
-        run.step("known vulnerabilities", TestRun::vulnerabilities)?;
-    }
-    let (unit, e2e) = (wants(TestPart::Unit), wants(TestPart::E2e));
-    if unit || e2e {
-        run.step("tests", |run| run.tests(unit, e2e))?;
-    }
-    if wants(TestPart::Seeds) {
-        run.step("all seeds", TestRun::seeds)?;
-    }
-    if wants(TestPart::Engines) {
-        for (engine, check) in RAW_ENGINES {
-            let title = format!("end-to-end tests with engine: {engine}");
-            run.step(&title, |run| run.e2e_with(engine, check))?;
+impl TestOptions {
+    fn wants(&self, part: TestPart) -> bool {
+        if self.only.is_empty() {
+            self.full || matches!(part, TestPart::Unit | TestPart::E2e)
+        } else {
+            self.only.contains(&part)
         }
     }
-    if wants(TestPart::Upgrade) {
-        run.step("upgrade and rollback", TestRun::upgrade)?;
+
+    fn parts(&self) -> impl Iterator<Item = TestPart> {
+        let all = TestPart::value_variants().iter().copied();
+        all.filter(|part| self.wants(*part))
     }
-    if wants(TestPart::Soak) {
-        run.step("soak", TestRun::soak)?;
+
+    /// Returns the names to look for. The empty one matches every test.
+    fn patterns(&self) -> Vec<&str> {
+        let all = self.names.is_empty().then_some("");
+        self.names.iter().map(String::as_str).chain(all).collect()
     }
-    if wants(TestPart::Simulate) {
-        let short = simulate::SimulateOptions::SHORT;
-        run.step("simulations", |_| simulate::run(root, &short).map(done))?;
+
+    /// Returns the command line that runs only the `failed` parts again.
+    fn repetition(&self, failed: &[TestPart]) -> String {
+        let parts = self.parts().filter(|part| failed.contains(part));
+        let parts: Vec<_> = parts
+            .filter_map(|part| Some(part.to_possible_value()?.get_name().to_owned()))
+            .collect();
+        let names: Vec<_> = self.names.iter().map(|name| format!(" '{name}'")).collect();
+        let full = if self.full { " --full" } else { "" };
+        format!(
+            "cargo xtask test{full} --only {}{}",
+            parts.join(","),
+            names.concat()
+        )
     }
-    if wants(TestPart::Kernels) {
-        run.step("other kernels", |run| run.kernels(full))?;
+}
+
+/// Runs all parts, also after a failure, and prints a summary.
+pub fn run(root: &Path, options: &TestOptions) -> Result<()> {
+    rustix::process::umask(isolation::UMASK);
+    let mut run = TestRun::new(root)?;
+    let mut failed = Vec::new();
+    if prepare(&mut run, options) {
+        if !run.failed.is_empty() {
+            failed.push(TestPart::Lint);
+        }
+        for part in options.parts() {
+            let before = run.failed.len();
+            run_part(&mut run, part, options);
+            if run.failed.len() > before {
+                failed.push(part);
+                failed.extend((part == TestPart::Unit).then_some(TestPart::E2e));
+            }
+        }
+    } else {
+        failed.extend(options.parts());
     }
-    if wants(TestPart::Package) {
-        run.packages()?;
-    }
-    if wants(TestPart::Kubernetes) {
-        run.step("chart on a control plane", TestRun::kubernetes)?;
-    }
-    if wants(TestPart::Install) {
-        run.step("cargo install", TestRun::install)?;
-    }
+    run.close();
+    ensure!(
+        failed.is_empty(),
+        "to repeat the parts that failed, run\n{}",
+        options.repetition(&failed)
+    );
     Ok(())
 }
 
-/// Installs and builds. The compiler works while the setup waits for downloads. Both have ended
-/// before the first test starts, since tests of timeouts need an idle machine.
-fn prepare(run: &mut TestRun<'_>, parts: &[TestPart], names: &[String]) -> Result<()> {
+fn run_part(run: &mut TestRun<'_>, part: TestPart, options: &TestOptions) {
+    let (title, step): (_, fn(&mut TestRun<'_>, &TestOptions) -> _) = match part {
+        TestPart::Lint => return lint_with_tools(run),
+        // They have run beside the unit tests.
+        TestPart::E2e if options.wants(TestPart::Unit) => return,
+        TestPart::Unit | TestPart::E2e => ("tests", |run, options| run.tests(options)),
+        TestPart::Seeds => ("seeds", |run, options| run.seeds(options)),
+        TestPart::Engines => {
+            for (engine, check) in RAW_ENGINES {
+                let title = format!("end-to-end tests with engine: {engine}");
+                run.step(&title, |run| run.e2e_with(engine, check, options));
+            }
+            return;
+        }
+        TestPart::Upgrade => ("upgrade and rollback", |run, _| run.upgrade()),
+        TestPart::Soak => ("soak", |run, _| run.soak()),
+        TestPart::Simulate => ("simulations", |run, _| {
+            simulate::run(run.root, &simulate::SimulateOptions::SHORT).map(|()| StepResult::Done)
+        }),
+        TestPart::Kernels => ("other kernels", |run, options| run.kernels(options.full)),
+        TestPart::Package => return run.packages(),
+        TestPart::Kubernetes => ("chart on a control plane", |run, _| run.kubernetes()),
+        TestPart::Install => ("cargo install", |run, _| run.install()),
+        TestPart::Dependencies => {
+            run.step("dependencies", TestRun::dependencies);
+            ("known vulnerabilities", |run, _| run.vulnerabilities())
+        }
+    };
+    run.step(title, |run| step(run, options));
+}
+
+/// Installs and builds, and returns whether both succeeded. The compiler and the linters work while
+/// the setup waits for downloads.
+fn prepare(run: &mut TestRun<'_>, options: &TestOptions) -> bool {
     let root = run.root;
-    let needs: Vec<_> = parts
-        .iter()
-        .flat_map(|part| part.needs())
-        .copied()
-        .collect();
+    let needs: Vec<_> = options.parts().flat_map(TestPart::needs).copied().collect();
     let plan = Plan::announce(root, &needs);
     thread::scope(|scope| {
         let installing = scope.spawn(|| plan.install(root));
-        if parts.contains(&TestPart::Lint) {
-            lint_workspace(run)?;
+        if options.wants(TestPart::Lint) {
+            lint_workspace(run);
         }
-        if parts.iter().any(|part| part.runs_test_cases()) {
-            run.step("build", |run| run.build(names))?;
-        }
-        run.not_installed = installing
+        let has_tests = options.wants(TestPart::Unit) || options.wants(TestPart::E2e);
+        let is_built = !has_tests || run.step("build", |run| run.build(options));
+        match installing
             .join()
-            .unwrap_or_else(|panic| resume_unwind(panic))?;
-        Ok(())
+            .unwrap_or_else(|panic| resume_unwind(panic))
+        {
+            Ok(missing) => run.not_installed = missing,
+            Err(error) => return run.step("setup", |_| Err(error)),
+        }
+        is_built
     })
 }
 
 /// Runs the linters that need only the Rust toolchain.
-fn lint_workspace(run: &mut TestRun<'_>) -> Result<()> {
-    run.step("committed eBPF object", TestRun::committed_object)?;
-    run.step("formatting", TestRun::formatting)?;
+fn lint_workspace(run: &mut TestRun<'_>) {
+    run.step("committed eBPF object", TestRun::committed_object);
+    run.step("formatting", TestRun::formatting);
     run.step("features of dependencies", |run| {
         features::check(run.root).map(|()| StepResult::Done)
-    })?;
-    run.step("clippy", TestRun::clippy)?;
-    run.step("doctests", TestRun::doctests)
+    });
+    run.step("clippy", TestRun::clippy);
+    run.step("doctests", TestRun::doctests);
 }
 
 /// Runs the linters that need downloads, or what the setup installs.
-fn lint_with_tools(run: &mut TestRun<'_>) -> Result<()> {
-    run.step("dashboards", TestRun::dashboards)?;
-    run.step("ESLint", TestRun::eslint)?;
-    run.step("fresh eBPF object", TestRun::fresh_object)?;
-    run.step("clippy for eBPF", TestRun::clippy_ebpf)
+fn lint_with_tools(run: &mut TestRun<'_>) {
+    run.step("dashboards", TestRun::dashboards);
+    run.step("ESLint", TestRun::eslint);
+    run.step("fresh eBPF object", TestRun::fresh_object);
+    run.step("clippy for eBPF", TestRun::clippy_ebpf);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{TestOptions, TestPart::*};
+
+    #[test]
+    fn repetition_names_each_failed_part_once_and_keeps_the_other_options() {
+        let mut options = TestOptions {
+            names: Vec::new(),
+            only: Vec::new(),
+            full: true,
+        };
+        assert_eq!(
+            options.repetition(&[Lint, Kernels, Lint]),
+            "cargo xtask test --full --only lint,kernels"
+        );
+        options = TestOptions {
+            names: vec!["loss::".into()],
+            only: vec![Unit],
+            full: false,
+        };
+        assert_eq!(
+            options.repetition(&[Unit, E2e]),
+            "cargo xtask test --only unit 'loss::'"
+        );
+    }
 }

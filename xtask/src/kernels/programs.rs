@@ -27,6 +27,7 @@ impl GuestPrograms {
     pub fn build(mut cargo: Command, root: &Path, wanted: &[&str]) -> Result<Self> {
         let output = cargo
             .args(["build", "--workspace", "--locked", "--bins", "--tests"])
+            .args(["--profile", "test"])
             .args(["--message-format", "json-render-diagnostics"])
             .stderr(Stdio::inherit())
             .output()

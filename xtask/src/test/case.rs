@@ -1,4 +1,4 @@
-//! Finds the tests of the workspace, and runs one in a process of its own.
+//! Runs one test in a process of its own.
 //!
 //! Neither libtest nor nextest can skip a test that has started. Here a test that lacks something
 //! prints `skipped: REASON` to standard error and returns.
@@ -19,8 +19,8 @@ use rustix::{
     fs::{MemfdFlags, memfd_create},
     process::{Pid, Signal, kill_process_group},
 };
-use serde_json::Value;
 
+use super::isolate;
 use crate::{process, setup};
 
 /// A test that takes longer is killed, and fails.
@@ -38,6 +38,8 @@ pub struct TestCase {
     program: PathBuf,
     package_folder: PathBuf,
     variables: Vec<(&'static str, OsString)>,
+    /// Whether to disregard `#[ignore]`.
+    pub runs_if_ignored: bool,
 }
 
 /// How a test ended.
@@ -50,46 +52,31 @@ pub enum Outcome {
     Failed(String),
 }
 
-/// Builds the workspace's programs and tests with this `cargo`, and lists the tests.
-pub fn build(mut cargo: Command) -> Result<Vec<TestCase>> {
-    let output = cargo
-        .args(["build", "--workspace", "--locked", "--bins", "--tests"])
-        .args(["--message-format", "json-render-diagnostics"])
-        .stderr(Stdio::inherit())
-        .output()
-        .context("run cargo")?;
-    ensure!(output.status.success(), "see the compiler's errors above");
-    let mut cases = Vec::new();
-    for line in output.stdout.split(|byte| *byte == b'\n') {
-        let artifact: Value = serde_json::from_slice(line).unwrap_or_default();
-        if artifact["profile"]["test"] != true {
-            continue;
-        }
-        let text = |field| {
-            let text = artifact.pointer(field).and_then(Value::as_str);
-            text.with_context(|| format!("cargo reports a test without {field}"))
-        };
-        let program = text("/executable")?;
-        let listed = process::answer(Command::new(program).args(["--list", "--format", "terse"]));
-        let listed = listed.with_context(|| format!("{program} does not list its tests"))?;
-        for name in listed
-            .lines()
-            .filter_map(|line| line.strip_suffix(": test"))
-        {
-            cases.push(TestCase {
-                target: text("/target/name")?.into(),
-                name: name.into(),
-                program: program.into(),
-                package_folder: Path::new(text("/manifest_path")?).with_file_name(""),
-                variables: Vec::new(),
-            });
-        }
-    }
-    cases.sort_by_cached_key(TestCase::to_string);
-    Ok(cases)
-}
-
 impl TestCase {
+    /// Lists the tests of a built program.
+    pub fn list(target: &str, program: &Path, package_folder: &Path) -> Result<Vec<Self>> {
+        let listed = process::answer(Command::new(program).args(["--list", "--format", "terse"]))
+            .with_context(|| format!("{} does not list its tests", program.display()))?;
+        let names = listed
+            .lines()
+            .filter_map(|line| line.strip_suffix(": test"));
+        let case = |name: &str| Self {
+            target: target.into(),
+            name: name.into(),
+            program: program.into(),
+            package_folder: package_folder.into(),
+            variables: Vec::new(),
+            runs_if_ignored: false,
+        };
+        Ok(names.map(case).collect())
+    }
+
+    /// Returns whether the name of the test or its program contains one of `names`.
+    pub fn matches(&self, names: &[impl AsRef<str>]) -> bool {
+        let own = self.to_string();
+        names.iter().any(|name| own.contains(name.as_ref()))
+    }
+
     pub fn is_e2e(&self) -> bool {
         self.target == "e2e"
     }
@@ -102,23 +89,24 @@ impl TestCase {
 
     /// Runs the test. One that is ignored because it needs root runs if this process is privileged.
     pub fn run(&self) -> Result<Outcome> {
-        let outcome = self.run_with(&[])?;
+        let outcome = self.run_with(self.runs_if_ignored)?;
         if !process::is_privileged() || outcome != Outcome::Skipped(NEEDS_ROOT.into()) {
             return Ok(outcome);
         }
         if setup::installed("ip").is_none() {
             return Ok(Outcome::Skipped("needs ip".into()));
         }
-        self.run_with(&["--include-ignored"])
+        self.run_with(true)
     }
 
-    fn run_with(&self, options: &[&str]) -> Result<Outcome> {
+    fn run_with(&self, includes_ignored: bool) -> Result<Outcome> {
         // Reading a pipe would hang if the test left a child process behind.
         let file = || memfd_create("output", MemfdFlags::CLOEXEC).map(File::from);
         let (stdout, stderr) = (file()?, file()?);
         let mut test = Command::new(&self.program);
-        test.args(["--exact", &self.name, "--nocapture"])
-            .args(options)
+        isolate(&mut test)
+            .args(["--exact", &self.name, "--nocapture"])
+            .args(includes_ignored.then_some("--include-ignored"))
             .current_dir(&self.package_folder)
             .env("CARGO_MANIFEST_DIR", &self.package_folder)
             .env("HEARTPROBE_TEST_COUNTS_SKIPS", "1")

@@ -39,6 +39,13 @@ pub fn check(root: &Path) -> Result<()> {
             differences.join("\n")
         );
     }
+    let single = tree(root, "--package xtask --edges normal,build,dev")?;
+    let (single, tests) = (packages(&single), packages(&tests));
+    ensure!(
+        single.is_subset(&tests),
+        "`cargo xtask test NAME` builds with other features than the workspace: adjust the dev-dependencies of xtask/Cargo.toml\n{:?}",
+        single.difference(&tests)
+    );
     Ok(())
 }
 
@@ -65,8 +72,13 @@ fn differences(other: &str, tests: &str) -> Vec<String> {
 
 /// Returns the packages and their features, without those of the workspace, which are printed with their path.
 fn dependencies(tree: &str) -> BTreeSet<(&str, &str)> {
-    let external = tree.lines().filter(|line| !line.contains(" (/"));
+    let mut external = packages(tree);
+    external.retain(|(package, _)| !package.contains(" (/"));
     external
+}
+
+fn packages(tree: &str) -> BTreeSet<(&str, &str)> {
+    tree.lines()
         .filter_map(|line| line.split_once(']')?.0.split_once(" ["))
         .collect()
 }

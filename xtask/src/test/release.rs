@@ -10,7 +10,7 @@ use crate::{
 
 impl TestRun<'_> {
     /// Builds the release, and tries each of its parts.
-    pub fn packages(&mut self) -> Result<()> {
+    pub fn packages(&mut self) {
         let root = self.root;
         let mut release = None;
         self.step("packages", |run| {
@@ -23,34 +23,34 @@ impl TestRun<'_> {
             trial::ensure_container_tools()?;
             trial::systemd::lint(release.insert(package::run(root, &PackageOptions::default())?))?;
             Ok(StepResult::Done)
-        })?;
+        });
         let Some(release) = &release else {
-            return Ok(());
+            return;
         };
         let done = |()| StepResult::Done;
-        self.step("image", |_| trial::image::run(root, release).map(done))?;
+        self.step("image", |_| trial::image::run(root, release).map(done));
         self.step("Containerfile", |_| {
             trial::image::compare_containerfile(root, release).map(done)
-        })?;
+        });
         self.step("compose file", |run| {
             match setup::from_conda(root, "docker-compose", "docker-compose") {
                 Ok(compose) => trial::compose::run(root, release, &compose).map(done),
                 Err(error) => run.cannot(&format!("{error:#}")),
             }
-        })?;
+        });
         self.step("Helm chart", |run| {
             match setup::from_conda(root, "helm", "kubernetes-helm") {
                 Ok(helm) => trial::chart::run(root, release, &helm).map(done),
                 Err(error) => run.cannot(&format!("{error:#}")),
             }
-        })?;
-        self.step("arm64", |_| trial::arm64::run(root, release).map(done))?;
+        });
+        self.step("arm64", |_| trial::arm64::run(root, release).map(done));
         self.step("Ansible role", |_| {
             trial::role::run(root, release).map(done)
-        })?;
+        });
         self.step("package under systemd", |_| {
             trial::systemd::run(root, release).map(done)
-        })
+        });
     }
 
     pub fn kubernetes(&mut self) -> Result<StepResult> {

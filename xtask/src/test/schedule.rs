@@ -5,10 +5,13 @@ use std::{
     collections::VecDeque,
     fs,
     ops::RangeInclusive,
+    panic::resume_unwind,
     sync::mpsc,
     thread,
     time::{Duration, Instant},
 };
+
+use anyhow::Result;
 
 use super::case::{Outcome, TestCase};
 
@@ -64,15 +67,15 @@ const MAX_LOAD: f64 = 0.6;
 const NICE: i32 = 7;
 
 /// Tests that load the machine in the same way.
-struct Lane<'a> {
-    queue: VecDeque<&'a TestCase>,
+struct Lane {
+    queue: VecDeque<TestCase>,
     running: usize,
     /// How many run at once: on a busy machine, and on an idle one.
     width: RangeInclusive<usize>,
     nice: i32,
 }
 
-impl<'a> Lane<'a> {
+impl Lane {
     fn new(width: RangeInclusive<usize>, nice: i32) -> Self {
         Self {
             queue: VecDeque::new(),
@@ -83,7 +86,7 @@ impl<'a> Lane<'a> {
     }
 
     /// Returns a test that may start now. One beyond the minimum width uses up `has_spare_cpu`.
-    fn next(&mut self, has_spare_cpu: &mut bool) -> Option<&'a TestCase> {
+    fn next(&mut self, has_spare_cpu: &mut bool) -> Option<TestCase> {
         let is_additional = self.running >= *self.width.start();
         if self.running >= *self.width.end() || is_additional && !*has_spare_cpu {
             return None;
@@ -95,37 +98,62 @@ impl<'a> Lane<'a> {
     }
 }
 
-fn lanes(cases: &[TestCase]) -> [Lane<'_>; 3] {
-    let cores = thread::available_parallelism().map_or(1, usize::from);
-    let mut waiting = Lane::new(3..=(5 * cores).min(16), 0);
-    let mut heavy = Lane::new(1..=2, 0);
-    let mut computing = Lane::new(cores..=cores, NICE);
-    let find = |case: &TestCase, patterns: &[&str]| {
-        let name = case.to_string();
-        patterns.iter().position(|pattern| name.contains(pattern))
+/// Adds each test to the queue of its lane.
+fn enqueue([waiting, heavy, computing]: &mut [Lane; 3], mut cases: Vec<TestCase>) {
+    let rank = |case: &TestCase| {
+        FIRST
+            .iter()
+            .take_while(|name| !case.matches(&[name]))
+            .count()
     };
-    let mut cases: Vec<_> = cases.iter().collect();
-    cases.sort_by_cached_key(|case| find(case, FIRST).unwrap_or(FIRST.len()));
+    cases.sort_by_cached_key(rank);
     for case in cases {
-        let lane = if find(case, HEAVY).is_some() {
-            &mut heavy
-        } else if case.is_e2e() && find(case, COMPUTING).is_none() {
-            &mut waiting
+        if case.matches(HEAVY) {
+            heavy.queue.push_back(case);
+        } else if case.is_e2e() && !case.matches(COMPUTING) {
+            waiting.queue.push_back(case);
         } else {
-            &mut computing
-        };
-        lane.queue.push_back(case);
+            computing.queue.push_back(case);
+        }
     }
-    [waiting, heavy, computing]
 }
 
-/// Runs all tests, and reports each one when it ends.
-pub fn run(cases: &[TestCase], mut report: impl FnMut(&TestCase, Outcome, Duration)) {
-    let mut lanes = lanes(cases);
+/// Lowers the priority of the calling thread and its children. Linux leaves other threads alone.
+fn lower_priority(nice: i32) {
+    let _ = rustix::process::nice(nice);
+}
+
+/// Runs these tests, and those that `build_more` builds meanwhile. Reports each one when it ends,
+/// with the number of tests that are known by then. Fails if the build does.
+pub fn run(
+    cases: Vec<TestCase>,
+    build_more: impl FnOnce() -> Result<Vec<TestCase>> + Send,
+    mut report: impl FnMut(&TestCase, Outcome, Duration, usize),
+) -> Result<()> {
+    let cores = thread::available_parallelism().map_or(1, usize::from);
+    let mut lanes = [
+        Lane::new(3..=(5 * cores).min(16), 0),
+        Lane::new(1..=2, 0),
+        // The compiler has this lane until it is done.
+        Lane::new(0..=0, NICE),
+    ];
+    let mut known = cases.len();
+    enqueue(&mut lanes, cases);
     let (sender, ended) = mpsc::channel();
     let (mut measured_at, mut times) = (Instant::now(), CpuTimes::now());
     thread::scope(|scope| {
-        while lanes.iter().any(|lane| lane.running + lane.queue.len() > 0) {
+        let mut build = Some(scope.spawn(|| {
+            lower_priority(NICE);
+            build_more()
+        }));
+        while build.is_some() || lanes.iter().any(|lane| lane.running + lane.queue.len() > 0) {
+            if let Some(build) = build.take_if(|build| build.is_finished()) {
+                let more = build.join().unwrap_or_else(|panic| resume_unwind(panic))?;
+                known += more.len();
+                enqueue(&mut lanes, more);
+                let [.., computing] = &mut lanes;
+                computing.width = cores..=cores;
+            }
             let mut has_spare_cpu = false;
             if measured_at.elapsed() >= TICK {
                 let now = CpuTimes::now();
@@ -136,8 +164,7 @@ pub fn run(cases: &[TestCase], mut report: impl FnMut(&TestCase, Outcome, Durati
                 while let Some(case) = lane.next(&mut has_spare_cpu) {
                     let (sender, nice) = (&sender, lane.nice);
                     scope.spawn(move || {
-                        // On Linux this affects only the calling thread and its children.
-                        let _ = rustix::process::nice(nice);
+                        lower_priority(nice);
                         let started = Instant::now();
                         let outcome = case
                             .run()
@@ -148,10 +175,11 @@ pub fn run(cases: &[TestCase], mut report: impl FnMut(&TestCase, Outcome, Durati
             }
             if let Ok((index, case, outcome, time)) = ended.recv_timeout(TICK) {
                 lanes[index].running -= 1;
-                report(case, outcome, time);
+                report(&case, outcome, time, known);
             }
         }
-    });
+        Ok(())
+    })
 }
 
 /// The time of all CPUs since boot, in ticks.

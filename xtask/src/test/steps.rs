@@ -1,4 +1,4 @@
-//! Runs steps, times them, and reports which ones were left out.
+//! Runs steps, times them, and reports which ones failed or were left out.
 
 use std::{
     env,
@@ -10,7 +10,7 @@ use std::{
 
 use anyhow::{Result, ensure};
 
-use super::{case::TestCase, tally::Tally};
+use super::tally::Tally;
 use crate::{process, setup};
 
 /// What became of a step that did not fail.
@@ -32,8 +32,8 @@ pub struct TestRun<'a> {
     left_out: Vec<String>,
     /// The tools that the setup could not install, each with the reason.
     pub not_installed: Vec<String>,
-    /// The tests of the build, as far as the command line names them.
-    pub cases: Vec<TestCase>,
+    /// The steps that failed, each with the reason.
+    pub failed: Vec<String>,
     pub tally: Tally,
 }
 
@@ -48,16 +48,17 @@ impl<'a> TestRun<'a> {
             done: 0,
             left_out: Vec::new(),
             not_installed: Vec::new(),
-            cases: Vec::new(),
+            failed: Vec::new(),
             tally: Tally::default(),
         })
     }
 
+    /// Runs a step, and returns whether it did not fail.
     pub fn step(
         &mut self,
         title: &str,
         what: impl FnOnce(&mut Self) -> Result<StepResult>,
-    ) -> Result<()> {
+    ) -> bool {
         println!("\n=== {title}");
         let started = Instant::now();
         let outcome = what(self);
@@ -72,11 +73,12 @@ impl<'a> TestRun<'a> {
                 self.left_out.push(format!("{title} ({reason})"));
             }
             Err(error) => {
-                println!("--- {title}: FAILED after {seconds:.1} s");
-                return Err(error.context(format!("{title} failed")));
+                println!("--- {title}: FAILED after {seconds:.1} s: {error:#}");
+                self.failed.push(format!("{title} ({error:#})"));
+                return false;
             }
         }
-        Ok(())
+        true
     }
 
     pub fn close(&self) {
@@ -88,7 +90,10 @@ impl<'a> TestRun<'a> {
         for tool in &self.not_installed {
             println!("=== not installed: {tool}");
         }
-        if !self.cases.is_empty() {
+        for step in &self.failed {
+            println!("=== FAILED step: {step}");
+        }
+        if !self.tally.is_empty() {
             print!("{}", self.tally);
         }
     }
@@ -99,16 +104,12 @@ impl<'a> TestRun<'a> {
         Ok(StepResult::LeftOut(reason.to_owned()))
     }
 
-    /// Cargo over the workspace. Every step builds with the same packages selected, or else the features of shared dependencies
-    /// would differ and everything be built more than once.
+    /// Cargo over the workspace. Every step must build with the features of `--workspace`, or else
+    /// shared dependencies are built more than once.
     pub fn cargo(&self) -> Result<Command> {
         let mut command = process::cargo();
         command.current_dir(self.root);
         command.env("PATH", self.path()?);
-        // Recording incremental state slows a cold build down.
-        if env::var_os("CARGO_INCREMENTAL").is_none() {
-            command.env("CARGO_INCREMENTAL", "0");
-        }
         Ok(command)
     }
 

@@ -1,11 +1,13 @@
 //! The steps that run tests. All of them use one build of the workspace.
 
-use std::process::Command;
+use std::{mem, process::Command};
 
 use anyhow::{Context as _, Result, ensure};
 
 use super::{
-    case::{self, TestCase},
+    TestOptions, TestPart,
+    case::{Outcome, TestCase},
+    programs::{self, TestProgram},
     public_copy::PublicCopy,
     schedule,
     steps::{StepResult, TestRun},
@@ -25,48 +27,61 @@ const SEEDS: [(&str, &str); 6] = [
     ("tests::every_opinion_with_retries_is_correct", "12"),
 ];
 
+/// The fixed seeds of the simulator of whole monitors. The unit tests leave them out.
+const WORLD_SEEDS: &str = "heartprobe_world tests::fixed_seeds::";
+
 /// The files of tests that hold for every engine. Their small fleets get sockets, and they run again with each engine for raw frames.
 const OF_ALL_ENGINES: [&str; 8] = [
-    "verdicts",
-    "hostile",
-    "outages",
-    "paths",
-    "reload",
-    "operations",
-    "services",
-    "hearing",
+    "e2e hosts::hearing::",
+    "e2e hosts::services::",
+    "e2e monitor::operations::",
+    "e2e monitor::reload::",
+    "e2e network::outages::",
+    "e2e probing::hostile::",
+    "e2e probing::paths::",
+    "e2e probing::verdicts::",
 ];
 
 /// The engines for raw frames, each with the line of `check-kernel` that says whether this kernel has it.
 pub const RAW_ENGINES: [(&str, &str); 2] = [("af-xdp", "AF_XDP: "), ("kernel", "live frames: ")];
 
 impl TestRun<'_> {
-    /// Builds the programs and the tests, and selects the tests with one of `names`, or all.
-    pub fn build(&mut self, names: &[String]) -> Result<StepResult> {
-        self.cases = case::build(self.cargo()?)?;
-        let is_named = |case: &TestCase| names.iter().any(|name| case.to_string().contains(name));
-        self.cases.retain(|case| names.is_empty() || is_named(case));
+    /// Builds the tests that start first.
+    pub fn build(&mut self, options: &TestOptions) -> Result<StepResult> {
+        let (first, _) = self.stages(options)?;
+        programs::build(&first, || self.cargo())?;
         Ok(StepResult::Done)
     }
 
     /// Runs the unit tests, the end-to-end tests, or both side by side.
-    pub fn tests(&mut self, unit: bool, e2e: bool) -> Result<StepResult> {
+    pub fn tests(&mut self, options: &TestOptions) -> Result<StepResult> {
         ensure!(
             !self.ci || process::is_privileged(),
             "in CI, the tests of eBPF need root with CAP_SYS_ADMIN"
         );
-        let mut cases = self.cases.clone();
-        cases.retain(|case| if case.is_e2e() { e2e } else { unit });
-        self.run_cases(cases)
+        let (first, second) = self.stages(options)?;
+        let names = options.patterns();
+        let cases = self.cases(&first, &names)?;
+        self.run_cases(cases, |run| run.cases(&second, &names))
     }
 
-    pub fn seeds(&mut self) -> Result<StepResult> {
-        let cases = SEEDS.iter().map(|(name, seeds)| {
-            let case = self.cases.iter().find(|case| case.name == *name);
+    pub fn seeds(&mut self, options: &TestOptions) -> Result<StepResult> {
+        let names = [&[WORLD_SEEDS][..], &SEEDS.map(|(name, _)| name)].concat();
+        let built = self.cases(&self.programs(&names)?, &names)?;
+        let (mut cases, others): (Vec<_>, Vec<_>) = built
+            .into_iter()
+            .partition(|case| case.matches(&[WORLD_SEEDS]));
+        ensure!(!cases.is_empty(), "there is no test {WORLD_SEEDS}");
+        for case in &mut cases {
+            case.runs_if_ignored = true;
+        }
+        for (name, seeds) in SEEDS {
+            let case = others.iter().find(|case| case.name == name);
             let case = case.with_context(|| format!("there is no test {name}"))?;
-            Ok(case.clone().env("HEARTPROBE_SEEDS", seeds))
-        });
-        self.run_cases(cases.collect::<Result<_>>()?)
+            cases.push(case.clone().env("HEARTPROBE_SEEDS", seeds));
+        }
+        cases.retain(|case| case.matches(&options.patterns()));
+        self.run_cases(cases, |_| Ok(Vec::new()))
     }
 
     pub fn doctests(&mut self) -> Result<StepResult> {
@@ -77,10 +92,16 @@ impl TestRun<'_> {
         Ok(StepResult::Done)
     }
 
-    pub fn e2e_with(&mut self, engine: &str, check: &str) -> Result<StepResult> {
+    pub fn e2e_with(
+        &mut self,
+        engine: &str,
+        check: &str,
+        options: &TestOptions,
+    ) -> Result<StepResult> {
         if !process::is_root() {
             return self.cannot("network namespaces and eBPF need root");
         }
+        let mut cases = self.cases(&self.programs(&OF_ALL_ENGINES)?, &OF_ALL_ENGINES)?;
         let output = Command::new(&self.daemon).arg("check-kernel").output()?;
         let printed = String::from_utf8_lossy(&output.stdout);
         let line = printed.lines().find(|line| line.starts_with(check));
@@ -89,19 +110,18 @@ impl TestRun<'_> {
         if !line[check.len()..].starts_with("yes") {
             return Ok(StepResult::LeftOut(line.to_owned()));
         }
-        let cases = self.cases.iter().filter(|case| {
-            let file = case.name.split("::").nth(1).unwrap_or_default();
-            case.is_e2e() && OF_ALL_ENGINES.contains(&file)
-        });
-        let cases = cases.map(|case| case.clone().env("HEARTPROBE_TEST_ENGINE", engine));
-        self.run_cases(cases.collect())
+        cases.retain(|case| case.matches(&options.patterns()));
+        let cases = cases
+            .into_iter()
+            .map(|case| case.env("HEARTPROBE_TEST_ENGINE", engine));
+        self.run_cases(cases.collect(), |_| Ok(Vec::new()))
     }
 
     pub fn soak(&mut self) -> Result<StepResult> {
         if !process::is_root() {
             return self.cannot("network namespaces and eBPF need root");
         }
-        case::build(self.cargo()?)?;
+        process::run(self.cargo()?.args(programs::BUILD_E2E.split(' ')))?;
         soak::run_built(&self.daemon, &soak::SoakOptions::SHORT)?;
         Ok(StepResult::Done)
     }
@@ -118,23 +138,70 @@ impl TestRun<'_> {
         Ok(StepResult::Done)
     }
 
-    fn run_cases(&mut self, cases: Vec<TestCase>) -> Result<StepResult> {
-        ensure!(!cases.is_empty(), "no test has such a name");
+    /// Returns the programs that can have a test with one of these names.
+    fn programs(&self, names: &[&str]) -> Result<Vec<TestProgram>> {
+        let mut programs = Vec::new();
+        for program in TestProgram::all(self.cargo()?)? {
+            if program.may_have(names)? {
+                programs.push(program);
+            }
+        }
+        Ok(programs)
+    }
+
+    /// Returns the programs to build first, and those to build while the first ones run. The
+    /// end-to-end tests come first, since they mostly wait.
+    fn stages(&self, options: &TestOptions) -> Result<(Vec<TestProgram>, Vec<TestProgram>)> {
+        let programs = self.programs(&options.patterns())?.into_iter();
+        let (mut e2e, mut unit): (Vec<_>, Vec<_>) = programs.partition(TestProgram::is_e2e);
+        e2e.retain(|_| options.wants(TestPart::E2e));
+        unit.retain(|_| options.wants(TestPart::Unit));
+        Ok(if e2e.is_empty() {
+            (unit, e2e)
+        } else {
+            (e2e, unit)
+        })
+    }
+
+    /// Builds the programs, and returns their tests with one of these names.
+    fn cases(&self, programs: &[TestProgram], names: &[&str]) -> Result<Vec<TestCase>> {
+        let mut cases = programs::build(programs, || self.cargo())?;
+        cases.retain(|case| case.matches(names));
+        Ok(cases)
+    }
+
+    /// Runs these tests, and those that `build_more` builds meanwhile.
+    fn run_cases(
+        &mut self,
+        cases: Vec<TestCase>,
+        build_more: impl FnOnce(&Self) -> Result<Vec<TestCase>> + Send,
+    ) -> Result<StepResult> {
         let path = self.path()?;
-        let copy = PublicCopy::of(&self.daemon)?;
+        let copy = if cases.iter().any(TestCase::is_e2e) {
+            PublicCopy::of(&self.daemon)?
+        } else {
+            None
+        };
         let daemon = copy
             .as_ref()
             .map_or_else(|| self.daemon.clone(), PublicCopy::daemon);
-        let prepare = |case: TestCase| case.env("PATH", &path).env("HEARTPROBE_BIN", &daemon);
-        let cases: Vec<_> = cases.into_iter().map(prepare).collect();
-        let mut finished = 0;
-        schedule::run(&cases, |case, outcome, time| {
+        let prepare = |cases: Vec<TestCase>| {
+            let prepare = |case: TestCase| case.env("PATH", &path).env("HEARTPROBE_BIN", &daemon);
+            cases.into_iter().map(prepare).collect()
+        };
+        let (mut tally, mut finished, mut has_failed) = (mem::take(&mut self.tally), 0, false);
+        let more = || build_more(self).map(prepare);
+        let built = schedule::run(prepare(cases), more, |case, outcome, time, all| {
             finished += 1;
-            let (all, seconds) = (cases.len(), time.as_secs_f32());
+            has_failed |= matches!(outcome, Outcome::Failed(_));
+            let seconds = time.as_secs_f32();
             println!("{finished:>4}/{all} {seconds:>5.1} s  {case} ... {outcome}");
-            self.tally.add(case.to_string(), outcome);
+            tally.add(case.to_string(), outcome);
         });
-        ensure!(!self.tally.has_failures(), "see their output above");
+        self.tally = tally;
+        built?;
+        ensure!(finished > 0, "no test has such a name");
+        ensure!(!has_failed, "see their output above");
         Ok(StepResult::Done)
     }
 }

@@ -22,7 +22,11 @@ impl Tally {
         }
     }
 
-    pub fn has_failures(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
+        self.passed == 0 && self.skipped.is_empty() && self.failed.is_empty()
+    }
+
+    fn has_failures(&self) -> bool {
         !self.failed.is_empty()
     }
 }

@@ -47,17 +47,7 @@ impl TestRun<'_> {
             fs::rename(built, &old)?;
             fs::remove_dir_all(work)?;
         }
-        let mut build = self.cargo()?;
-        build.args([
-            "build",
-            "--workspace",
-            "--locked",
-            "--bin",
-            "heartprobe",
-            "--test",
-            "e2e",
-        ]);
-        process::run(&mut build)?;
+        process::run(self.cargo()?.args(super::BUILD_E2E.split(' ')))?;
         let rules = [
             export_rules(self.root, &commit)?,
             export_rules(self.root, RELEASE_0_3_0)?,
@@ -68,7 +58,7 @@ impl TestRun<'_> {
             .env("HEARTPROBE_BIN", &self.daemon)
             .env("HEARTPROBE_OLD_RULES", env::join_paths(rules)?)
             .env("HEARTPROBE_OLD_BIN", old);
-        process::run(&mut test)?;
+        process::run(super::isolate(&mut test))?;
         Ok(StepResult::Done)
     }
 }

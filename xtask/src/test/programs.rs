@@ -1,0 +1,184 @@
+//! Finds the test programs of the workspace, and builds some of them.
+
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+    process::{Command, Stdio},
+};
+
+use anyhow::{Context as _, Result, ensure};
+use serde_json::Value;
+
+use super::case::TestCase;
+use crate::process;
+
+/// The arguments of cargo that build the product as the tests run it, and the end-to-end tests.
+pub const BUILD_E2E: &str = "build --profile test --workspace --locked \
+                             --bin heartprobe --bin heartprobe-agent --test e2e";
+
+/// A library, program or integration test that has tests.
+pub struct TestProgram {
+    package: String,
+    name: String,
+    is_library: bool,
+    sources: PathBuf,
+}
+
+impl TestProgram {
+    /// Lists all of them. Compiles nothing.
+    pub fn all(mut cargo: Command) -> Result<Vec<Self>> {
+        cargo.args(["metadata", "--no-deps", "--format-version", "1"]);
+        let metadata = process::answer(&mut cargo).context("`cargo metadata` failed")?;
+        let metadata: Value = serde_json::from_str(&metadata)?;
+        let mut programs = Vec::new();
+        for package in metadata["packages"].as_array().into_iter().flatten() {
+            let targets = package["targets"].as_array().into_iter().flatten();
+            for target in targets.filter(|target| target["test"] == true) {
+                programs.push(Self {
+                    package: text(package, "/name")?.into(),
+                    name: text(target, "/name")?.into(),
+                    is_library: target["kind"][0] == "lib",
+                    sources: Path::new(text(target, "/src_path")?).with_file_name(""),
+                });
+            }
+        }
+        Ok(programs)
+    }
+
+    pub fn is_e2e(&self) -> bool {
+        self.name == "e2e"
+    }
+
+    /// Returns whether the sources can have a test whose name contains one of `names`.
+    pub fn may_have(&self, names: &[impl AsRef<str>]) -> Result<bool> {
+        let mut declared = vec![self.name.clone()];
+        add_declarations(&self.sources, &mut declared)
+            .with_context(|| format!("read {}", self.sources.display()))?;
+        Ok(names.iter().any(|name| may_match(name.as_ref(), &declared)))
+    }
+}
+
+/// Builds these programs, and lists their tests.
+pub fn build(
+    programs: &[TestProgram],
+    cargo: impl Fn() -> Result<Command>,
+) -> Result<Vec<TestCase>> {
+    let (mut cases, mut libraries, mut binaries) = (Vec::new(), Vec::new(), Vec::new());
+    for program in programs {
+        if program.is_e2e() {
+            cases.extend(run_build(cargo()?.args(BUILD_E2E.split(' ')))?);
+        } else if program.is_library {
+            libraries.extend(["--package", &program.package]);
+        } else {
+            binaries.extend(["--bin", &program.name]);
+        }
+    }
+    // `--workspace --lib` would build the tests of all libraries. xtask has no library, so
+    // selecting it builds nothing, but it gives all dependencies the features of the workspace.
+    for (selection, targets) in [
+        (&["--package", "xtask", "--lib"][..], libraries),
+        (&["--workspace"], binaries),
+    ] {
+        if !targets.is_empty() {
+            let mut cargo = cargo()?;
+            cargo.args(["test", "--no-run", "--locked"]);
+            cases.extend(run_build(cargo.args(selection).args(targets))?);
+        }
+    }
+    cases.sort_by_cached_key(TestCase::to_string);
+    Ok(cases)
+}
+
+fn run_build(cargo: &mut Command) -> Result<Vec<TestCase>> {
+    let output = cargo
+        .args(["--message-format", "json-render-diagnostics"])
+        .stderr(Stdio::inherit())
+        .output()
+        .context("run cargo")?;
+    ensure!(output.status.success(), "see the compiler's errors above");
+    let mut cases = Vec::new();
+    for line in output.stdout.split(|byte| *byte == b'\n') {
+        let artifact: Value = serde_json::from_slice(line).unwrap_or_default();
+        if artifact["profile"]["test"] == true {
+            cases.extend(TestCase::list(
+                text(&artifact, "/target/name")?,
+                Path::new(text(&artifact, "/executable")?),
+                &Path::new(text(&artifact, "/manifest_path")?).with_file_name(""),
+            )?);
+        }
+    }
+    Ok(cases)
+}
+
+fn text<'a>(message: &'a Value, field: &str) -> Result<&'a str> {
+    let text = message.pointer(field).and_then(Value::as_str);
+    text.with_context(|| format!("a message of cargo lacks {field}"))
+}
+
+fn add_declarations(folder: &Path, declared: &mut Vec<String>) -> io::Result<()> {
+    for entry in fs::read_dir(folder)? {
+        let path = entry?.path();
+        if path.is_dir() {
+            add_declarations(&path, declared)?;
+        } else if path.extension().is_some_and(|kind| kind == "rs") {
+            declared.extend(declarations(&fs::read_to_string(path)?));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the modules of a source file, each as `name::`, and its tests.
+fn declarations(source: &str) -> Vec<String> {
+    let (mut declared, mut is_test) = (Vec::new(), false);
+    for line in source.lines().map(str::trim_start) {
+        let name_after = |keyword| line.split_once(keyword)?.1.split([' ', ';', '(']).next();
+        is_test |= line.starts_with("#[test") || line.starts_with("#[tokio::test");
+        if line.starts_with("//") {
+            continue;
+        }
+        if is_test && let Some(test) = name_after("fn ") {
+            declared.push(test.to_owned());
+            is_test = false;
+        } else if let Some(module) = name_after("mod ") {
+            declared.push(format!("{module}::"));
+        }
+    }
+    declared
+}
+
+/// Returns whether each segment of `name` is part of a declaration.
+fn may_match(name: &str, declared: &[String]) -> bool {
+    let words = name.trim_start_matches(':').split(' ');
+    let mut segments = words.flat_map(|word| word.split_inclusive("::"));
+    segments.all(|segment| declared.iter().any(|known| known.contains(segment)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_part_of_a_test_name_selects_its_program_and_other_names_do_not() {
+        let source = "pub mod loss;\nfn helper() {}\nmod tests {\n  #[tokio::test]\n  \
+                      #[ignore]\n  async fn rack_dies() {}\n  fn other() {}\n}";
+        let declared = [vec!["e2e".into()], declarations(source)].concat();
+        let name = "e2e loss::tests::rack_dies";
+        for end in 1..=name.len() {
+            for part in (0..end).map(|start| &name[start..end]) {
+                assert!(may_match(part, &declared), "{part}");
+            }
+        }
+        for name in ["helper", "other", "dies::", "xtask loss::"] {
+            assert!(!may_match(name, &declared), "{name}");
+        }
+    }
+
+    #[test]
+    fn name_of_this_test_selects_only_xtask() {
+        let names = ["this_test_selects_only"];
+        let mut programs = TestProgram::all(process::cargo()).unwrap();
+        programs.retain(|program| program.may_have(&names).unwrap());
+        let selected: Vec<_> = programs.iter().map(|program| &program.name).collect();
+        assert_eq!(selected, ["xtask"]);
+    }
+}
