@@ -63,7 +63,8 @@ fn fuzz_programs(root: &Path, longest: Duration) -> Result<()> {
         process::run(
             process::cargo()
                 .current_dir(root)
-                .args(["test", "--quiet", "--workspace", "--locked", "--lib"])
+                .args(crate::test::programs::TEST_LIBRARIES.split(' '))
+                .args(["--quiet", "--package", "heartprobe-kernel"])
                 .args(["tests::random_frames", "--", "--ignored"])
                 .env("HEARTPROBE_FRAMES", FRAMES.to_string()),
         )?;

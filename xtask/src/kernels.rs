@@ -11,7 +11,6 @@ mod table;
 
 use std::{
     path::Path,
-    process::Command,
     thread::{self, ScopedJoinHandle},
     time::Duration,
 };
@@ -111,12 +110,12 @@ impl KernelOptions {
     }
 }
 
-/// Runs the tests on every kernel, and prints what works there. `cargo` builds them.
-pub fn run(root: &Path, cargo: Command, options: &KernelOptions) -> Result<()> {
+/// Runs the tests on every kernel, and prints what works there.
+pub fn run(root: &Path, options: &KernelOptions) -> Result<()> {
     if let Some(reason) = missing(root) {
         bail!(reason);
     }
-    let programs = GuestPrograms::build(cargo, root, &TESTS)?;
+    let programs = GuestPrograms::build(root, &TESTS)?;
     let mut table = KernelTable::default();
     if options.write || !options.drivers {
         let last = options.series.last().map(|series| format!("{series}."));

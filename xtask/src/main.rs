@@ -100,7 +100,7 @@ fn run() -> Result<()> {
             setup::run(&root, &[setup::BENCH])?;
             bench::run(&root, &options)
         }
-        XtaskCommand::Kernels(options) => kernels::run(&root, process::cargo(), &options),
+        XtaskCommand::Kernels(options) => kernels::run(&root, &options),
         XtaskCommand::Dashboards { check: false } => dashboards::write(&root),
         XtaskCommand::Dashboards { check: true } => {
             if let Some(reason) = dashboards::check(&root)? {

@@ -5,7 +5,7 @@ mod case;
 mod features;
 mod isolation;
 mod lint;
-mod programs;
+pub mod programs;
 mod public_copy;
 mod release;
 mod schedule;
@@ -202,7 +202,7 @@ fn prepare(run: &mut TestRun<'_>, options: &TestOptions) -> bool {
             lint_workspace(run);
         }
         let has_tests = options.wants(TestPart::Unit) || options.wants(TestPart::E2e);
-        let is_built = !has_tests || run.step("build", |run| run.build(options));
+        let is_built = !has_tests || run.step("build", |_| TestRun::build(options));
         match installing
             .join()
             .unwrap_or_else(|panic| resume_unwind(panic))

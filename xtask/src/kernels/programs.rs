@@ -4,14 +4,16 @@ use std::{
     collections::HashMap,
     fs,
     path::{Path, PathBuf},
-    process::{Command, Stdio},
+    process::Command,
 };
 
-use anyhow::{Context as _, Result, ensure};
-use serde_json::Value;
+use anyhow::{Context as _, Result};
 
 use super::initramfs::Initramfs;
-use crate::process;
+use crate::{
+    process,
+    test::programs::{self, TestProgram},
+};
 
 /// What was built, without what only debuggers read: that is most of it.
 pub struct GuestPrograms {
@@ -22,38 +24,24 @@ pub struct GuestPrograms {
 }
 
 impl GuestPrograms {
-    /// Builds the workspace's programs and tests with this `cargo`. The `wanted` test binaries are stripped here, once for all
-    /// machines.
-    pub fn build(mut cargo: Command, root: &Path, wanted: &[&str]) -> Result<Self> {
-        let output = cargo
-            .args(["build", "--workspace", "--locked", "--bins", "--tests"])
-            .args(["--profile", "test"])
-            .args(["--message-format", "json-render-diagnostics"])
-            .stderr(Stdio::inherit())
-            .output()
-            .context("run cargo")?;
-        ensure!(output.status.success(), "the build failed");
+    /// Builds the `wanted` test binaries, and with `e2e` the daemon. They are stripped here, once
+    /// for all machines.
+    pub fn build(root: &Path, wanted: &[&str]) -> Result<Self> {
+        let mut selected = TestProgram::all()?;
+        selected.retain(|program| wanted.contains(&program.name.as_str()));
+        let mut cases = programs::build(&selected)?;
+        cases.dedup_by_key(|case| case.target.clone());
         let folder = root.join("target/kernels");
         fs::create_dir_all(&folder)?;
-        let mut daemon = None;
         let mut tests = HashMap::new();
-        for line in output.stdout.split(|byte| *byte == b'\n') {
-            let artifact: Value = serde_json::from_slice(line).unwrap_or_default();
-            let name = artifact["target"]["name"].as_str();
-            let (Some(program), Some(name)) = (artifact["executable"].as_str(), name) else {
-                continue;
-            };
-            if artifact["profile"]["test"] == true {
-                if wanted.contains(&name) {
-                    let stripped =
-                        strip(Path::new(program), &folder.join(format!("{name}-tests")))?;
-                    tests.insert(name.to_owned(), stripped);
-                }
-            } else if name == "heartprobe" {
-                daemon = Some(PathBuf::from(program));
-            }
+        for case in &cases {
+            let stripped = folder.join(format!("{}-tests", case.target));
+            tests.insert(case.target.clone(), strip(&case.program, &stripped)?);
         }
-        let daemon = daemon.context("the build left no heartprobe")?;
+        let deps = cases.first().and_then(|case| case.program.parent());
+        let daemon = deps
+            .context("the build left no tests")?
+            .with_file_name("heartprobe");
         let daemon = strip(&daemon, &folder.join("heartprobe"))?;
         Ok(Self { daemon, tests })
     }

@@ -33,9 +33,9 @@ const NEEDS_ROOT: &str = "needs root";
 #[derive(Clone)]
 pub struct TestCase {
     /// The name of the library, program or integration test.
-    target: String,
+    pub target: String,
     pub name: String,
-    program: PathBuf,
+    pub program: PathBuf,
     package_folder: PathBuf,
     variables: Vec<(&'static str, OsString)>,
     /// Whether to disregard `#[ignore]`.

@@ -16,17 +16,33 @@ use crate::process;
 pub const BUILD_E2E: &str = "build --profile test --workspace --locked \
                              --bin heartprobe --bin heartprobe-agent --test e2e";
 
+/// Libraries that are optimized for the simulations and the monitors under test. Optimizing them a
+/// second time, with their own tests, would take much longer than those tests do.
+const UNOPTIMIZED_TESTS: [&str; 6] = [
+    "heartprobe-actions",
+    "heartprobe-cluster",
+    "heartprobe-live",
+    "heartprobe-pipeline",
+    "heartprobe-verdicts",
+    "probe-common",
+];
+
+/// Selects the tests of the libraries that further `--package` options name. xtask has no library,
+/// so it is not built, but it gives all dependencies the features of the whole workspace.
+pub const TEST_LIBRARIES: &str = "test --locked --package xtask --lib";
+
 /// A library, program or integration test that has tests.
 pub struct TestProgram {
     package: String,
-    name: String,
+    pub name: String,
     is_library: bool,
     sources: PathBuf,
 }
 
 impl TestProgram {
     /// Lists all of them. Compiles nothing.
-    pub fn all(mut cargo: Command) -> Result<Vec<Self>> {
+    pub fn all() -> Result<Vec<Self>> {
+        let mut cargo = process::cargo();
         cargo.args(["metadata", "--no-deps", "--format-version", "1"]);
         let metadata = process::answer(&mut cargo).context("`cargo metadata` failed")?;
         let metadata: Value = serde_json::from_str(&metadata)?;
@@ -59,34 +75,42 @@ impl TestProgram {
 }
 
 /// Builds these programs, and lists their tests.
-pub fn build(
-    programs: &[TestProgram],
-    cargo: impl Fn() -> Result<Command>,
-) -> Result<Vec<TestCase>> {
-    let (mut cases, mut libraries, mut binaries) = (Vec::new(), Vec::new(), Vec::new());
-    for program in programs {
-        if program.is_e2e() {
-            cases.extend(run_build(cargo()?.args(BUILD_E2E.split(' ')))?);
-        } else if program.is_library {
-            libraries.extend(["--package", &program.package]);
-        } else {
-            binaries.extend(["--bin", &program.name]);
-        }
-    }
-    // `--workspace --lib` would build the tests of all libraries. xtask has no library, so
-    // selecting it builds nothing, but it gives all dependencies the features of the workspace.
-    for (selection, targets) in [
-        (&["--package", "xtask", "--lib"][..], libraries),
-        (&["--workspace"], binaries),
-    ] {
-        if !targets.is_empty() {
-            let mut cargo = cargo()?;
-            cargo.args(["test", "--no-run", "--locked"]);
-            cases.extend(run_build(cargo.args(selection).args(targets))?);
-        }
+pub fn build(programs: &[TestProgram]) -> Result<Vec<TestCase>> {
+    let mut cases = Vec::new();
+    for arguments in commands(programs) {
+        cases.extend(run_build(process::cargo().args(arguments.split(' ')))?);
     }
     cases.sort_by_cached_key(TestCase::to_string);
     Ok(cases)
+}
+
+/// Returns the arguments of each call of cargo that these programs need.
+fn commands(programs: &[TestProgram]) -> Vec<String> {
+    let (mut commands, mut libraries, mut binaries) = (Vec::new(), Vec::new(), Vec::new());
+    for program in programs {
+        let package = program.package.as_str();
+        if program.is_e2e() {
+            commands.push(BUILD_E2E.to_owned());
+        } else if !program.is_library {
+            binaries.extend(["--bin", &program.name]);
+        } else if UNOPTIMIZED_TESTS.contains(&package) {
+            let level = format!("--config profile.test.package.{package}.opt-level=0");
+            commands.push(format!(
+                "{TEST_LIBRARIES} --no-run --package {package} {level}"
+            ));
+        } else {
+            libraries.extend(["--package", package]);
+        }
+    }
+    for (command, targets) in [
+        (TEST_LIBRARIES, libraries),
+        ("test --locked --workspace", binaries),
+    ] {
+        if !targets.is_empty() {
+            commands.push(format!("{command} --no-run {}", targets.join(" ")));
+        }
+    }
+    commands
 }
 
 fn run_build(cargo: &mut Command) -> Result<Vec<TestCase>> {
@@ -176,7 +200,7 @@ mod tests {
     #[test]
     fn name_of_this_test_selects_only_xtask() {
         let names = ["this_test_selects_only"];
-        let mut programs = TestProgram::all(process::cargo()).unwrap();
+        let mut programs = TestProgram::all().unwrap();
         programs.retain(|program| program.may_have(&names).unwrap());
         let selected: Vec<_> = programs.iter().map(|program| &program.name).collect();
         assert_eq!(selected, ["xtask"]);

@@ -1,6 +1,6 @@
 //! The steps that run tests. All of them use one build of the workspace.
 
-use std::{mem, process::Command};
+use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
 
@@ -47,9 +47,9 @@ pub const RAW_ENGINES: [(&str, &str); 2] = [("af-xdp", "AF_XDP: "), ("kernel", "
 
 impl TestRun<'_> {
     /// Builds the tests that start first.
-    pub fn build(&mut self, options: &TestOptions) -> Result<StepResult> {
-        let (first, _) = self.stages(options)?;
-        programs::build(&first, || self.cargo())?;
+    pub fn build(options: &TestOptions) -> Result<StepResult> {
+        let (first, _) = stages(options)?;
+        programs::build(&first)?;
         Ok(StepResult::Done)
     }
 
@@ -59,15 +59,15 @@ impl TestRun<'_> {
             !self.ci || process::is_privileged(),
             "in CI, the tests of eBPF need root with CAP_SYS_ADMIN"
         );
-        let (first, second) = self.stages(options)?;
+        let (first, second) = stages(options)?;
         let names = options.patterns();
-        let cases = self.cases(&first, &names)?;
-        self.run_cases(cases, |run| run.cases(&second, &names))
+        let cases = build_cases(&first, &names)?;
+        self.run_cases(cases, || build_cases(&second, &names))
     }
 
     pub fn seeds(&mut self, options: &TestOptions) -> Result<StepResult> {
         let names = [&[WORLD_SEEDS][..], &SEEDS.map(|(name, _)| name)].concat();
-        let built = self.cases(&self.programs(&names)?, &names)?;
+        let built = build_cases(&programs_with(&names)?, &names)?;
         let (mut cases, others): (Vec<_>, Vec<_>) = built
             .into_iter()
             .partition(|case| case.matches(&[WORLD_SEEDS]));
@@ -81,7 +81,7 @@ impl TestRun<'_> {
             cases.push(case.clone().env("HEARTPROBE_SEEDS", seeds));
         }
         cases.retain(|case| case.matches(&options.patterns()));
-        self.run_cases(cases, |_| Ok(Vec::new()))
+        self.run_cases(cases, || Ok(Vec::new()))
     }
 
     pub fn doctests(&mut self) -> Result<StepResult> {
@@ -101,7 +101,7 @@ impl TestRun<'_> {
         if !process::is_root() {
             return self.cannot("network namespaces and eBPF need root");
         }
-        let mut cases = self.cases(&self.programs(&OF_ALL_ENGINES)?, &OF_ALL_ENGINES)?;
+        let mut cases = build_cases(&programs_with(&OF_ALL_ENGINES)?, &OF_ALL_ENGINES)?;
         let output = Command::new(&self.daemon).arg("check-kernel").output()?;
         let printed = String::from_utf8_lossy(&output.stdout);
         let line = printed.lines().find(|line| line.starts_with(check));
@@ -114,7 +114,7 @@ impl TestRun<'_> {
         let cases = cases
             .into_iter()
             .map(|case| case.env("HEARTPROBE_TEST_ENGINE", engine));
-        self.run_cases(cases.collect(), |_| Ok(Vec::new()))
+        self.run_cases(cases.collect(), || Ok(Vec::new()))
     }
 
     pub fn soak(&mut self) -> Result<StepResult> {
@@ -130,51 +130,15 @@ impl TestRun<'_> {
         if let Some(reason) = kernels::missing(self.root) {
             return self.cannot(&reason);
         }
-        kernels::run(
-            self.root,
-            self.cargo()?,
-            &kernels::KernelOptions::for_tests(full),
-        )?;
+        kernels::run(self.root, &kernels::KernelOptions::for_tests(full))?;
         Ok(StepResult::Done)
-    }
-
-    /// Returns the programs that can have a test with one of these names.
-    fn programs(&self, names: &[&str]) -> Result<Vec<TestProgram>> {
-        let mut programs = Vec::new();
-        for program in TestProgram::all(self.cargo()?)? {
-            if program.may_have(names)? {
-                programs.push(program);
-            }
-        }
-        Ok(programs)
-    }
-
-    /// Returns the programs to build first, and those to build while the first ones run. The
-    /// end-to-end tests come first, since they mostly wait.
-    fn stages(&self, options: &TestOptions) -> Result<(Vec<TestProgram>, Vec<TestProgram>)> {
-        let programs = self.programs(&options.patterns())?.into_iter();
-        let (mut e2e, mut unit): (Vec<_>, Vec<_>) = programs.partition(TestProgram::is_e2e);
-        e2e.retain(|_| options.wants(TestPart::E2e));
-        unit.retain(|_| options.wants(TestPart::Unit));
-        Ok(if e2e.is_empty() {
-            (unit, e2e)
-        } else {
-            (e2e, unit)
-        })
-    }
-
-    /// Builds the programs, and returns their tests with one of these names.
-    fn cases(&self, programs: &[TestProgram], names: &[&str]) -> Result<Vec<TestCase>> {
-        let mut cases = programs::build(programs, || self.cargo())?;
-        cases.retain(|case| case.matches(names));
-        Ok(cases)
     }
 
     /// Runs these tests, and those that `build_more` builds meanwhile.
     fn run_cases(
         &mut self,
         cases: Vec<TestCase>,
-        build_more: impl FnOnce(&Self) -> Result<Vec<TestCase>> + Send,
+        build_more: impl FnOnce() -> Result<Vec<TestCase>> + Send,
     ) -> Result<StepResult> {
         let path = self.path()?;
         let copy = if cases.iter().any(TestCase::is_e2e) {
@@ -189,19 +153,49 @@ impl TestRun<'_> {
             let prepare = |case: TestCase| case.env("PATH", &path).env("HEARTPROBE_BIN", &daemon);
             cases.into_iter().map(prepare).collect()
         };
-        let (mut tally, mut finished, mut has_failed) = (mem::take(&mut self.tally), 0, false);
-        let more = || build_more(self).map(prepare);
-        let built = schedule::run(prepare(cases), more, |case, outcome, time, all| {
+        let (mut finished, mut has_failed) = (0, false);
+        let more = || build_more().map(prepare);
+        schedule::run(prepare(cases), more, |case, outcome, time, all| {
             finished += 1;
             has_failed |= matches!(outcome, Outcome::Failed(_));
             let seconds = time.as_secs_f32();
             println!("{finished:>4}/{all} {seconds:>5.1} s  {case} ... {outcome}");
-            tally.add(case.to_string(), outcome);
-        });
-        self.tally = tally;
-        built?;
+            self.tally.add(case.to_string(), outcome);
+        })?;
         ensure!(finished > 0, "no test has such a name");
         ensure!(!has_failed, "see their output above");
         Ok(StepResult::Done)
     }
+}
+
+/// Returns the programs that can have a test with one of these names.
+fn programs_with(names: &[&str]) -> Result<Vec<TestProgram>> {
+    let mut programs = Vec::new();
+    for program in TestProgram::all()? {
+        if program.may_have(names)? {
+            programs.push(program);
+        }
+    }
+    Ok(programs)
+}
+
+/// Returns the programs to build first, and those to build while the first ones run. The
+/// end-to-end tests come first, since they mostly wait.
+fn stages(options: &TestOptions) -> Result<(Vec<TestProgram>, Vec<TestProgram>)> {
+    let programs = programs_with(&options.patterns())?.into_iter();
+    let (mut e2e, mut unit): (Vec<_>, Vec<_>) = programs.partition(TestProgram::is_e2e);
+    e2e.retain(|_| options.wants(TestPart::E2e));
+    unit.retain(|_| options.wants(TestPart::Unit));
+    Ok(if e2e.is_empty() {
+        (unit, e2e)
+    } else {
+        (e2e, unit)
+    })
+}
+
+/// Builds the programs, and returns their tests with one of these names.
+fn build_cases(programs: &[TestProgram], names: &[&str]) -> Result<Vec<TestCase>> {
+    let mut cases = programs::build(programs)?;
+    cases.retain(|case| case.matches(names));
+    Ok(cases)
 }
