@@ -41,7 +41,9 @@ const COMPUTING: &[&str] = &["e2e paging::alerts::", "e2e usage::documents::"];
 
 /// The longest tests. They start in this order, so that none of them ends last.
 const FIRST: &[&str] = &[
+    "heartprobe_world ",
     "e2e paging::silence::",
+    "e2e cluster::half_broken::",
     "e2e paging::notifications::",
     "e2e releases::rolling_upgrade::",
     "e2e usage::getting_started::",
@@ -55,6 +57,10 @@ const FIRST: &[&str] = &[
     "e2e monitor::unread_lists::",
     "e2e cluster::shares::",
     "e2e hosts::services::",
+    "e2e paging::expiry::",
+    "e2e probing::middleboxes::",
+    "e2e views::api::",
+    "e2e views::dashboards::",
 ];
 
 /// How often the load is measured. Each measurement allows at most one additional test.
@@ -132,7 +138,7 @@ pub fn run(
 ) -> Result<()> {
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let mut lanes = [
-        Lane::new(3..=(5 * cores).min(16), 0),
+        Lane::new(3..=(7 * cores).min(16), 0),
         Lane::new(1..=2, 0),
         // The compiler has this lane until it is done.
         Lane::new(0..=0, NICE),
