@@ -38,7 +38,7 @@ pub const MODULES: [&str; 8] = [
 
 /// What runs on each kernel, as title and command; first what the page tells. An emulated machine is some ten times slower than a
 /// real one, so these are few, and none of them asks for an answer within milliseconds.
-const STEPS: [(&str, &str); 6] = [
+const STEPS: [(&str, &str); 5] = [
     ("check-kernel", "heartprobe check-kernel"),
     (
         "programs, frame by frame",
@@ -54,11 +54,13 @@ const STEPS: [(&str, &str); 6] = [
         "simulate",
         "sh -c 'heartprobe simulate --targets 40 --for 5s | tee /dev/console | grep -q \"verdicts *0 false, 0 missing\"'",
     ),
-    (
-        "a flat LAN",
-        "/tests/e2e --ignored --test-threads 1 flat_lan::",
-    ),
 ];
+
+/// The slowest step, which `--quick` leaves out.
+const FLAT_LAN: (&str, &str) = (
+    "a flat LAN",
+    "/tests/e2e --ignored --test-threads 1 flat_lan::",
+);
 
 /// What the last of the kernels runs, too: tests of the kernel engine, which not every machine's own kernel can run.
 const ENGINE_STEPS: [(&str, &str); 2] = [
@@ -87,7 +89,7 @@ pub struct KernelOptions {
     /// The kernels, as far as apt has them
     #[arg(value_name = "SERIES", default_values = SERIES)]
     series: Vec<String>,
-    /// On the last kernel, test only the choice of the kernel engine
+    /// Leave out the flat LAN, and on the last kernel test only the choice of the kernel engine
     #[arg(long)]
     quick: bool,
     /// In place of the tests, try network cards, with the drivers of Debian's full kernels
@@ -125,9 +127,10 @@ pub fn run(root: &Path, options: &KernelOptions) -> Result<()> {
                 .is_some_and(|series| kernel.release.starts_with(series));
             let steps = match (options.write, is_last) {
                 (true, _) => STEPS[..1].to_vec(),
-                (false, false) => STEPS.to_vec(),
+                (false, false) if options.quick => STEPS.to_vec(),
+                (false, false) => [&STEPS[..], &[FLAT_LAN]].concat(),
                 (false, true) if options.quick => vec![STEPS[0], ENGINE_STEPS[0]],
-                (false, true) => [&STEPS[..], &ENGINE_STEPS].concat(),
+                (false, true) => [&STEPS[..], &[FLAT_LAN], &ENGINE_STEPS].concat(),
             };
             test(root, kernel, &programs, &steps)
         };

@@ -42,6 +42,23 @@ const OF_ALL_ENGINES: [&str; 8] = [
     "e2e probing::verdicts::",
 ];
 
+/// The tests in those files that send no ping, or choose their own engine.
+const WITHOUT_RAW_FRAMES: &[&str] = &[
+    "hosts::services::beats_report_load",
+    "hosts::services::unpinged_",
+    "monitor::operations::configuration_error",
+    "monitor::operations::missing_configuration",
+    "monitor::operations::monitor_is_not_ready",
+    "monitor::operations::monitor_notifies_systemd",
+    "monitor::operations::second_monitor",
+    "monitor::operations::taken_web_port",
+    "monitor::reload::reload_that_does_not_fit",
+    "network::outages::failing_verifier",
+    "network::outages::full_queue",
+    "network::outages::ping_that_this_machine_refuses",
+    "network::outages::sockets_are_used",
+];
+
 /// The engines for raw frames, each with the line of `check-kernel` that says whether this kernel has it.
 pub const RAW_ENGINES: [(&str, &str); 2] = [("af-xdp", "AF_XDP: "), ("kernel", "live frames: ")];
 
@@ -110,7 +127,7 @@ impl TestRun<'_> {
         if !line[check.len()..].starts_with("yes") {
             return Ok(StepResult::LeftOut(line.to_owned()));
         }
-        cases.retain(|case| case.matches(&options.patterns()));
+        cases.retain(|case| case.matches(&options.patterns()) && !case.matches(WITHOUT_RAW_FRAMES));
         let cases = cases
             .into_iter()
             .map(|case| case.env("HEARTPROBE_TEST_ENGINE", engine));
