@@ -8,7 +8,10 @@ use std::{
 
 use anyhow::{Context as _, Result, ensure};
 
-use crate::process::{self, cargo};
+use crate::{
+    process::{self, cargo},
+    test::programs::TEST_LIBRARIES,
+};
 
 /// The simulation of whole monitors.
 const WORLD: &str = "tests::promises_hold_in_random_worlds";
@@ -32,40 +35,14 @@ const PARTS: [&str; 14] = [
     "selection::tests::no_history_exceeds_the_limits",
 ];
 
-/// The packages in which the simulations spend their time.
-const OPTIMISED: [&str; 32] = [
-    "arc-swap",
-    "corosensei",
-    "futures-util",
-    "heartprobe-actions",
-    "heartprobe-cluster",
-    "heartprobe-daemon",
-    "heartprobe-feature",
-    "heartprobe-fleet",
-    "heartprobe-history",
-    "heartprobe-incidents",
-    "heartprobe-live",
-    "heartprobe-mesh",
-    "heartprobe-mesh-agent",
-    "heartprobe-metrics",
-    "heartprobe-net",
-    "heartprobe-os",
-    "heartprobe-pipeline",
-    "heartprobe-prober",
-    "heartprobe-rows",
-    "heartprobe-storage",
-    "heartprobe-time",
-    "heartprobe-values",
-    "heartprobe-verdicts",
-    "heartprobe-world",
-    "parking_lot",
-    "probe-common",
-    "prometheus",
-    "rustix",
-    "serde_core",
-    "serde_json",
-    "tokio",
-    "zlib-rs",
+/// The crates that have them.
+const CRATES: [&str; 6] = [
+    "actions",
+    "cluster",
+    "incidents",
+    "mesh",
+    "prober",
+    "verdicts",
 ];
 
 /// How much is simulated.
@@ -89,6 +66,9 @@ pub struct SimulateOptions {
     /// Hours of such a mesh without a fault
     #[arg(long, value_name = "N", default_value_t = 1)]
     mesh_hours: u32,
+    /// Days of such a mesh without a fault, for the monitor's evaluation alone
+    #[arg(long, value_name = "N", default_value_t = 30)]
+    mesh_days: u32,
     /// Messy weeks of 1,000 hosts. Half as many have 10,000 hosts, and a tenth 100,000
     #[arg(long, value_name = "N", default_value_t = 20)]
     weeks: u32,
@@ -146,6 +126,7 @@ impl SimulateOptions {
         histories: 2_000,
         mesh_runs: 1,
         mesh_hours: 1,
+        mesh_days: 1,
         weeks: 2,
         world: WorldOptions {
             world: false,
@@ -187,39 +168,30 @@ pub fn run(root: &Path, options: &SimulateOptions) -> Result<()> {
         .env("HEARTPROBE_HOST_HOURS", options.hours.to_string())
         .env("HEARTPROBE_MESH_RUNS", options.mesh_runs.to_string())
         .env("HEARTPROBE_MESH_HOURS", options.mesh_hours.to_string())
+        .env("HEARTPROBE_MESH_DAYS", options.mesh_days.to_string())
         .env("HEARTPROBE_WEEKS", options.weeks.to_string())
         .env("PROPTEST_CASES", options.histories.to_string());
     options.world.pass_to(&mut command)?;
     process::run(&mut command)
 }
 
-/// Returns `cargo test` for the simulations: optimised, but with checks for overflow.
+/// Returns `cargo test` for the simulations. The test profile optimizes what they spend time in.
 fn tests(root: &Path, names: &[&str]) -> Command {
-    let optimised = OPTIMISED.map(|package| format!("profile.dev.package.{package}.opt-level=3"));
-    // Optimizing the tests of all other packages would take several times as long.
-    let packages = if names == [WORLD] {
-        "--package=heartprobe-world"
+    let crates: &[&str] = if names == [WORLD] {
+        &["world"]
     } else {
-        "--workspace"
+        &CRATES
     };
     let mut command = cargo();
     command
         .current_dir(root)
-        .args(["test", "--quiet", packages, "--locked", "--lib"])
-        .args(optimised.iter().flat_map(|option| ["--config", option]))
-        .args(["--", "--exact", "--include-ignored"])
+        .args(TEST_LIBRARIES.split(' '))
+        .args(
+            crates
+                .iter()
+                .map(|name| format!("--package=heartprobe-{name}")),
+        )
+        .args(["--quiet", "--", "--exact", "--include-ignored"])
         .args(names);
     command
-}
-
-#[cfg(test)]
-mod tests {
-    /// Cargo only warns of a profile for a package that does not exist.
-    #[test]
-    fn optimised_packages_exist() {
-        let lock = include_str!("../../Cargo.lock");
-        for package in super::OPTIMISED {
-            assert!(lock.contains(&format!("name = \"{package}\"")), "{package}");
-        }
-    }
 }

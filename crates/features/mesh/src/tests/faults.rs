@@ -228,7 +228,7 @@ fn stay_quiet(shape: Shape, seconds: u64) {
 
 /// Runs only the judge, since agents would take a day for a month. The totals stay those of a real mesh, and 0.01 % of its pings are
 /// lost: half of them singly, and half in bursts of up to ten.
-fn judge_stays_quiet(shape: Shape, periods: u32) {
+fn judge_stays_quiet(shape: Shape, periods: u64) {
     let mut world = World::warm(shape, 0);
     // Until the totals cover the whole window.
     world.run(60);
@@ -304,6 +304,6 @@ fn faults_are_named_at_full_size() {
 #[test]
 #[ignore = "takes minutes: cargo xtask simulate"]
 fn quiet_network_at_full_size() {
-    judge_stays_quiet(FULL_SIZE, 30 * 8_640);
+    judge_stays_quiet(FULL_SIZE, 8_640 * number("HEARTPROBE_MESH_DAYS", 30));
     stay_quiet(FULL_SIZE, 3_600 * number("HEARTPROBE_MESH_HOURS", 1));
 }
