@@ -7,10 +7,12 @@
 mod alerts;
 mod counts;
 mod deadlines;
+mod groups;
 mod pages;
 mod restarts;
 mod tests;
 mod truth;
+mod votes;
 
 use std::fmt;
 
@@ -88,6 +90,7 @@ pub fn all(scenario: &Scenario, record: &Record) -> Vec<Violation> {
     let truth = Truth::new(scenario, record.length);
     let alerts = alerts::collect(scenario, &record.messages);
     let mut found = deadlines::check(&truth, &alerts);
+    found.extend(groups::check(&truth, &alerts));
     found.extend(pages::check(&truth, &alerts));
     found.extend(counts::check(&truth, &alerts));
     found.extend(restarts::check(&truth, &record.messages));

@@ -16,6 +16,8 @@ pub const SPARE: &str = "spare";
 pub const SUFFIX: &str = "-new";
 /// The services of each host of the group `db`.
 pub const SERVICES: [&str; 4] = ["agent", "postgres", "shipper", "exporter"];
+/// How many places before a database its heir is in [`HOSTS`].
+const HEIR_OFFSET: usize = 3;
 
 pub struct Host {
     pub name: String,
@@ -119,7 +121,35 @@ pub fn address(host: usize, is_readdressed: bool) -> Ipv4Addr {
     Ipv4Addr::new(10, rack / 2, rack, last)
 }
 
-/// Returns the only host that can ever have an address.
+/// Returns the web servers that get the addresses of these databases, each in the same rack.
+pub fn heirs(hosts: Set) -> Set {
+    (hosts & *DATABASES) >> HEIR_OFFSET
+}
+
+/// The hosts that are not at their first address.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Addresses {
+    pub second: Set,
+    /// These [`heirs`] are at the first address of their database.
+    pub inherited: Set,
+}
+
+impl Addresses {
+    pub fn of(self, host: usize) -> Ipv4Addr {
+        if has(self.inherited, host) {
+            address(host + HEIR_OFFSET, false)
+        } else {
+            address(host, has(self.second, host))
+        }
+    }
+
+    /// Returns the hosts that have another address in `other`.
+    pub const fn differences(self, other: Self) -> Set {
+        (self.inherited ^ other.inherited) | (self.second ^ other.second) & !self.inherited
+    }
+}
+
+/// Returns the host to which an address belongs, unless its heir has it.
 pub fn host_at(address: Ipv4Addr) -> usize {
     usize::from(address.octets()[3] - 1) % 100
 }

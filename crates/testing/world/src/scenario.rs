@@ -29,6 +29,15 @@ pub struct Settings {
     pub owners: bool,
     /// How long a restarted monitor finds no lists, as if another program had to write them first.
     pub lists_late: Seconds,
+    pub min_up: Option<MinUp>,
+}
+
+/// Makes one group elastic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MinUp {
+    /// An index into [`fleet::GROUPS`].
+    pub group: usize,
+    pub hosts: u32,
 }
 
 impl Default for Settings {
@@ -40,6 +49,7 @@ impl Default for Settings {
             resolve_after: 300,
             owners: false,
             lists_late: 0,
+            min_up: None,
         }
     }
 }
@@ -47,6 +57,11 @@ impl Default for Settings {
 impl Settings {
     pub const fn all_monitors(&self) -> Set {
         (1 << self.monitors) - 1
+    }
+
+    /// Returns the hosts of the elastic group.
+    pub fn elastic(&self) -> Set {
+        self.min_up.map_or(0, |min| fleet::IN_GROUP[min.group])
     }
 
     pub const fn is_majority(&self, monitors: Set) -> bool {
@@ -117,6 +132,11 @@ impl Scenario {
     /// Returns when the last fault ends.
     pub fn healed(&self) -> Seconds {
         self.events.iter().map(Event::end).max().unwrap_or(0) + self.settings.lists_late
+    }
+
+    /// Returns the hosts that change their address at any time.
+    pub fn readdressed_hosts(&self) -> Set {
+        self.hosts_with(Fault::Readdress) | fleet::heirs(self.hosts_with(Fault::ReuseAddress))
     }
 
     /// Returns the hosts that have a fault at any time.

@@ -95,6 +95,7 @@ fn simpler(scenario: &Scenario, failure: Seconds) -> Vec<Scenario> {
     add(&|new| new.settings.incident_after = None);
     add(&|new| new.settings.owners = false);
     add(&|new| new.settings.lists_late = 0);
+    add(&|new| new.settings.min_up = None);
     for (index, event) in scenario.events.iter().enumerate() {
         let mut replace = |by: Event| add(&|new| new.events[index] = by.clone());
         replace(Event {

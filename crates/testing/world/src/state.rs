@@ -1,7 +1,12 @@
 //! The world in one second of a scenario.
 
+use std::net::Ipv4Addr;
+
 use crate::{
-    fleet::{ALL, CACHES, DATABASES, SERVICES, Set, filter, has, with_children},
+    fleet::{
+        ALL, Addresses, CACHES, DATABASES, SERVICES, Set, filter, has, heirs, host_at, members,
+        with_children,
+    },
     scenario::{Event, Fault, Scenario, Seconds},
 };
 
@@ -16,7 +21,7 @@ pub struct State {
     /// By service, the hosts on which it is stopped.
     pub stopped: [Set; SERVICES.len()],
     pub renamed: Set,
-    pub readdressed: Set,
+    pub addresses: Addresses,
     pub without_dns: Set,
     pub in_maintenance: Set,
     pub monitors: Vec<MonitorState>,
@@ -27,6 +32,7 @@ pub struct MonitorState {
     /// A bit for each active [`Fault`].
     faults: Set,
     pub unrouted: Set,
+    pub blackholed: Set,
     /// `None`: the files do not exist.
     pub lists: Option<Lists>,
     pub groups: GroupSettings,
@@ -37,7 +43,7 @@ pub struct MonitorState {
 pub struct Lists {
     pub listed: Set,
     pub renamed: Set,
-    pub readdressed: Set,
+    pub addresses: Addresses,
     pub moved: Set,
     pub by_name: Set,
 }
@@ -54,6 +60,13 @@ fn hosts(scenario: &Scenario, now: Seconds, monitor: usize, fault: Fault) -> Set
     events.fold(0, |hosts, event| hosts | event.hosts)
 }
 
+fn addresses(with: impl Fn(Fault) -> Set) -> Addresses {
+    Addresses {
+        second: with(Fault::Readdress),
+        inherited: heirs(with(Fault::ReuseAddress)),
+    }
+}
+
 pub fn events_of(scenario: &Scenario, monitor: usize) -> impl Iterator<Item = &Event> {
     scenario
         .events
@@ -64,7 +77,9 @@ pub fn events_of(scenario: &Scenario, monitor: usize) -> impl Iterator<Item = &E
 impl State {
     pub fn at(scenario: &Scenario, now: Seconds) -> Self {
         let with = |fault| hosts(scenario, now, 0, fault);
-        let offline = with_children(with(Fault::PowerOff) | with(Fault::Shutdown));
+        let offline = with_children(
+            with(Fault::PowerOff) | with(Fault::Shutdown) | with(Fault::ReuseAddress),
+        );
         let sidecars = with(Fault::StopSidecars);
         let monitors = 0..scenario.settings.monitors;
         Self {
@@ -73,13 +88,26 @@ impl State {
             restarting: with(Fault::Shutdown) & *DATABASES,
             stopped: [0, with(Fault::StopPostgres), sidecars, sidecars],
             renamed: with(Fault::Rename),
-            readdressed: with(Fault::Readdress),
+            addresses: addresses(with),
             without_dns: with(Fault::NoDnsName),
             in_maintenance: with(Fault::Maintenance),
             monitors: monitors
                 .map(|own| MonitorState::at(scenario, now, own))
                 .collect(),
         }
+    }
+
+    /// Returns the host that answers a monitor's probes of an address.
+    pub fn responder(&self, monitor: usize, address: Ipv4Addr) -> Option<usize> {
+        let owner = 1 << host_at(address);
+        let reached = (owner | heirs(owner)) & !self.silent & !self.monitors[monitor].cut_off();
+        members(reached).find(|&host| self.addresses.of(host) == address)
+    }
+
+    /// Returns the hosts that a monitor lists at another address than they have.
+    pub fn misaddressed(&self, monitor: &MonitorState) -> Set {
+        let lists = monitor.lists.unwrap_or_default();
+        lists.listed & lists.addresses.differences(self.addresses)
     }
 
     pub fn monitors_where(&self, test: impl Fn(&MonitorState) -> bool) -> Set {
@@ -117,10 +145,11 @@ impl MonitorState {
         Self {
             faults: active.fold(0, |faults, event| faults | 1 << event.fault as usize),
             unrouted: with(Fault::NoRoute) | with(Fault::TunnelDown),
+            blackholed: with(Fault::Blackhole),
             lists: (!are_late).then(|| Lists {
                 listed: ALL & !listed_with(Fault::Unlist),
                 renamed: listed_with(Fault::Rename),
-                readdressed: listed_with(Fault::Readdress),
+                addresses: addresses(listed_with),
                 moved: listed_with(Fault::MoveToGroup),
                 by_name: *CACHES | listed_with(Fault::ListByName),
             }),
@@ -148,7 +177,7 @@ impl MonitorState {
         if self.has(Fault::LoseUplink) {
             ALL
         } else {
-            self.unrouted
+            self.unrouted | self.blackholed
         }
     }
 

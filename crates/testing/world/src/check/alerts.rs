@@ -37,9 +37,9 @@ impl Alert<'_> {
         self.starts[0].received <= now && self.end.is_none_or(|end| now < end.received)
     }
 
-    /// Returns whether it says that a group has no working host, which holds for an empty one too.
+    /// Returns whether it says that a group has too few working hosts, as an empty one has.
     pub fn is_about_a_group(&self) -> bool {
-        self.notice.rule == "none_up"
+        matches!(&*self.notice.rule, "none_up" | "min_up")
     }
 
     /// Returns whether it says that its hosts do not answer, or cannot be asked.

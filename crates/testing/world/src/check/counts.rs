@@ -98,7 +98,7 @@ fn wrong_tally(truth: &Truth<'_>, alert: &Alert<'_>) -> Option<String> {
         && scope & moved == 0
         && !alert.notice.scope.starts_with("network=");
     let least = if is_plain {
-        (scope & dead).count_ones()
+        (scope & dead & !truth.scenario.settings.elastic()).count_ones()
     } else {
         0
     };

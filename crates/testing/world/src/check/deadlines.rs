@@ -6,7 +6,7 @@ use super::{
     truth::{Facts, Truth, before},
 };
 use crate::{
-    fleet::{ALL, DATABASES, GROUPS, HOSTS, IN_GROUP, IN_RACK, SERVICES, Set, has, members},
+    fleet::{ALL, DATABASES, HOSTS, IN_GROUP, IN_RACK, SERVICES, Set, has, members},
     scenario::{Seconds, clock_time},
 };
 
@@ -17,7 +17,6 @@ const RESTART_TIME: Seconds = 5 * MINUTE;
 const INCIDENT_BACKOFF: Seconds = 5 * MINUTE;
 /// A host that returns after this long, or at another address, has as long again to boot.
 const REST: Seconds = 5 * MINUTE;
-const EMPTY_GROUP: Seconds = 5 * MINUTE;
 /// A host that dies within 12 intervals after a page for half of its scope belongs to that page.
 const LATECOMER: Seconds = MINUTE;
 
@@ -33,11 +32,11 @@ pub fn check(truth: &Truth<'_>, alerts: &[Alert<'_>]) -> Vec<Violation> {
         })
     });
     let lost = lost_domains(truth);
-    let subjects = hosts
+    hosts
         .chain(services)
-        .filter_map(|own| own.check(truth, alerts, &lost));
-    let groups = (0..GROUPS.len()).filter_map(|group| check_group(truth, alerts, group));
-    subjects.chain(groups).collect()
+        .filter(|own| !has(truth.scenario.settings.elastic(), own.host))
+        .filter_map(|own| own.check(truth, alerts, &lost))
+        .collect()
 }
 
 /// Returns for each second the hosts that page at once: those of a rack or group that has died as a
@@ -51,7 +50,7 @@ fn lost_domains(truth: &Truth<'_>) -> Vec<Set> {
             .position(|own| own.maybe_down & domain != 0);
         let is_lost = |own: &Facts| {
             let dead = own.dead & own.known & own.watched & !own.excused & !own.relisted;
-            domain & dead & !own.moved == domain
+            domain & dead & !own.moved & !truth.scenario.settings.elastic() == domain
         };
         let seconds = truth
             .seconds
@@ -108,10 +107,7 @@ impl Subject {
         let settings = truth.scenario.settings;
         let mut downtime = Downtime::default();
         let (mut unlisted, mut booted) = (0, 0);
-        let may_move = has(
-            truth.scenario.hosts_with(crate::scenario::Fault::Readdress),
-            self.host,
-        );
+        let may_move = has(truth.scenario.readdressed_hosts(), self.host);
         // The earliest time at which the monitors can have seen the present trouble begin.
         let (mut began, mut last_trouble) = (0, 0);
         for (now, facts) in (0..).zip(&truth.seconds) {
@@ -222,32 +218,4 @@ impl Subject {
             && has_owner
             && has_symptom()
     }
-}
-
-/// A group that once had working hosts pages when it has had none for five minutes.
-fn check_group(truth: &Truth<'_>, alerts: &[Alert<'_>], group: usize) -> Option<Violation> {
-    let hosts = IN_GROUP[group];
-    let (mut empty, mut overdue, mut has_worked) = (0, 0, false);
-    let renamed = truth
-        .scenario
-        .hosts_with(crate::scenario::Fault::RenameGroup);
-    for (now, facts) in (0..).zip(&truth.seconds) {
-        has_worked = !facts.has_amnesia && (has_worked || hosts & facts.known & !facts.moved != 0);
-        let is_empty = has_worked
-            && facts.has_sound_majority
-            && hosts & (facts.excused | renamed) == 0
-            && hosts & facts.listed_anywhere & !facts.down == 0;
-        empty = if is_empty { empty + 1 } else { 0 };
-        let covers =
-            |alert: &Alert<'_>| alert.is_page() && alert.is_open(now) && alert.hosts & hosts != 0;
-        let is_owed = empty > EMPTY_GROUP + DETECTION && !alerts.iter().any(covers);
-        overdue = if is_owed { overdue + 1 } else { 0 };
-        if overdue > DELIVERY {
-            let (name, time) = (GROUPS[group], clock_time(empty));
-            let text =
-                format!("group {name} has had no working host for {time}, and has no open page");
-            return Some(Promise::OutagePages.broken(now, text));
-        }
-    }
-    None
 }

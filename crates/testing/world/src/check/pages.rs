@@ -104,7 +104,13 @@ fn accused(truth: &Truth<'_>, alert: &Alert<'_>) -> Set {
         };
         (own.in_maintenance | own.excused & !alone) & !own.maybe_unwatched & !absent
     });
-    alert.hosts & suspects & if is_reliable { !excused } else { Set::MAX }
+    // The hosts of an elastic group page only as a group.
+    let elastic = if alert.notice.rule == "min_up" {
+        0
+    } else {
+        truth.scenario.settings.elastic() & !truth.ever(0..=alert.written, |own| own.moved)
+    };
+    alert.hosts & suspects & !elastic & if is_reliable { !excused } else { Set::MAX }
 }
 
 /// Returns whether a page says the same as an `earlier` one, although no host has changed.
@@ -197,7 +203,7 @@ fn left_behind(truth: &Truth<'_>, alerts: &[Alert<'_>], alert: &Alert<'_>, end: 
     let is_about_outage = alert.is_page() && !alert.is_about_a_group();
     let down = truth.always(alert.written..=end, failing);
     if is_about_outage {
-        alert.hosts & counted & down & !elsewhere
+        alert.hosts & counted & down & !elsewhere & !truth.scenario.settings.elastic()
     } else {
         0
     }

@@ -2,9 +2,9 @@
 
 use std::ops::RangeInclusive;
 
-use super::{DETECTION, MINUTE};
+use super::{DETECTION, MINUTE, votes::Votes};
 use crate::{
-    fleet::{ALL, DATABASES, SERVICES, Set, filter, members, with_children},
+    fleet::{ALL, Addresses, DATABASES, SERVICES, Set, filter, heirs, members, with_children},
     scenario::{Fault, Scenario, Seconds},
     state::{Lists, MonitorState, State, events_of},
 };
@@ -29,6 +29,10 @@ pub struct Facts {
     pub unrouted: Set,
     /// The hosts that a correct cluster may be unable to judge.
     pub maybe_unwatched: Set,
+    /// The hosts whose replies or heartbeats some monitor misses.
+    pub disputed: Set,
+    /// The dead hosts at whose address another host answers.
+    pub replaced: Set,
     /// By service, the hosts on which it is stopped.
     pub stopped: [Set; SERVICES.len()],
     /// The hosts that a sound majority of the monitors lists alike.
@@ -38,7 +42,7 @@ pub struct Facts {
     pub listed_everywhere: Set,
     /// The hosts that any monitor lists in another group than their own.
     pub moved: Set,
-    /// The live hosts that are at their second address.
+    /// The live hosts that are not at their first address.
     pub readdressed: Set,
     /// The hosts whose entry has just changed on some monitor.
     pub relisted: Set,
@@ -59,9 +63,10 @@ pub struct Facts {
 impl Facts {
     /// Returns the hosts that may have any symptom.
     pub fn maybe_unwell(&self) -> Set {
-        self.stopped
-            .iter()
-            .fold(self.maybe_down | self.maybe_unwatched, |all, own| all | own)
+        self.stopped.iter().fold(
+            self.maybe_down | self.maybe_unwatched | self.disputed,
+            |all, own| all | own,
+        )
     }
 }
 
@@ -78,6 +83,8 @@ impl<'a> Truth<'a> {
             seconds: Vec::new(),
         };
         let (mut known, mut memories) = (0, vec![Memory::default(); scenario.settings.monitors]);
+        // The hosts that have answered under their own names, as far as the monitors remember.
+        let mut matched = 0;
         for now in 0..=length {
             let recent = &states[now.saturating_sub(MINUTE + REJOIN) as usize..=now as usize];
             let mut facts = facts(scenario, now, recent);
@@ -95,14 +102,29 @@ impl<'a> Truth<'a> {
                 & states[now as usize].offline;
             facts.dead &= !facts.restarting;
             known &= !facts.unrecognised;
-            truth.seconds.push(facts);
             let settings = scenario.settings;
+            matched &= known & !facts.relisted;
+            if facts.is_disturbed {
+                // A restart keeps only the matches of dead hosts, and a new observer has none.
+                let dead = truth.always(before(now, DETECTION), |own| own.dead);
+                matched &= if settings.observers.is_some() {
+                    0
+                } else {
+                    dead
+                };
+            }
+            facts.down &= matched | !facts.replaced;
+            facts.dead &= facts.down;
+            truth.seconds.push(facts);
             let remember = filter(settings.all_monitors(), |own| !memories[own].has_forgotten);
             if facts.has_amnesia && !settings.is_majority(remember) {
                 known = 0;
             } else if now >= DETECTION {
                 let works = |own: &Facts| own.watched & !own.maybe_unwell() & !own.relisted;
                 known |= truth.always(now - DETECTION..=now, works);
+                if truth.is_calm(now - DETECTION..=now) {
+                    matched |= truth.always(now - DETECTION..=now, works);
+                }
             }
             truth.seconds[now as usize].known = known;
         }
@@ -161,13 +183,9 @@ fn facts(scenario: &Scenario, now: Seconds, recent: &[State]) -> Facts {
     let lacks_dns = |old: &State| old.monitors.iter().any(|own| own.has(Fault::LoseUplink));
     let unresolved = by_name & lately(&|old| if lacks_dns(old) { ALL } else { old.without_dns });
     // A monitor keeps the last address of a name until DNS gives it another.
-    let cached = by_name & lately(&|old| old.readdressed ^ state.readdressed)
-        | unresolved & scenario.hosts_with(Fault::Readdress);
-    let mislisted = any(&|own| {
-        let own = lists(own);
-        let names = (own.renamed ^ state.renamed) & *DATABASES;
-        own.listed & (own.readdressed ^ state.readdressed | names)
-    });
+    let cached = by_name & lately(&|old| old.addresses.differences(state.addresses))
+        | unresolved & scenario.readdressed_hosts();
+    let misnamed = any(&|own| lists(own).listed & (lists(own).renamed ^ state.renamed));
     let unrouted = any(&|own| own.unrouted);
     let has_uplinks = settings.is_majority(state.monitors_where(|own| !own.has(Fault::LoseUplink)));
 
@@ -186,31 +204,48 @@ fn facts(scenario: &Scenario, now: Seconds, recent: &[State]) -> Facts {
     });
     let listed_anywhere = any(&|own| lists(own).listed);
     let disagreed = listed_anywhere & !all(&|own| alike(own, &state.monitors[0]));
+    let listed_everywhere = listed_anywhere & !disagreed;
+    let votes = Votes::count(settings, recent, sound, listed_everywhere);
+
+    // Another host's replies count, unless they carry a name that is listed at that address.
+    let misaddressed = cached | any(&|own| state.misaddressed(own));
+    let replaced_by = |hosts: Set| {
+        filter(*DATABASES & state.offline, |host| {
+            heirs(1 << host) & state.addresses.inherited & hosts != 0
+        })
+    };
+    let masked = replaced_by(misaddressed | misnamed | unresolved | !listed_everywhere)
+        | replaced_by(ALL) & any(&|own| own.groups.by_tcp)
+        | misaddressed & heirs(scenario.hosts_with(Fault::ReuseAddress));
+    let silent = (state.silent | all(&|own| own.blackholed)) & !masked;
     let maybe_dead = if has_uplinks {
-        state.silent | cached | mislisted
+        state.silent | cached | votes.maybe_dead
     } else {
         ALL
     };
     Facts {
-        down: state.silent | all(&MonitorState::cut_off),
-        dead: state.silent & !state.restarting & !unrouted & !unresolved,
+        down: silent | all(&MonitorState::cut_off) & !masked,
+        dead: silent & !state.restarting & !unrouted & !unresolved,
         restarting: state.restarting,
-        maybe_down: maybe_dead | unrouted,
+        maybe_down: maybe_dead | votes.maybe_down | votes.maybe_unknown,
         maybe_dead,
         unrouted: all(&|own| own.unrouted),
         maybe_unwatched: if has_sound_majority {
-            unresolved | unrouted | disagreed & !watched
+            unresolved | votes.maybe_unknown | unrouted & maybe_dead | disagreed & !watched
         } else {
             ALL
         },
+        disputed: votes.disputed | misnamed & *DATABASES,
+        replaced: replaced_by(ALL),
         stopped: state.stopped,
-        readdressed: state.readdressed & !state.silent,
+        readdressed: state.addresses.differences(Addresses::default()) & !state.silent,
         watched,
         listed_anywhere,
-        listed_everywhere: listed_anywhere & !disagreed,
+        listed_everywhere,
         moved: any(&|own| lists(own).moved),
         in_maintenance: state.in_maintenance,
-        excused: state.in_maintenance | with_children(state.in_maintenance & state.silent),
+        excused: state.in_maintenance
+            | with_children(state.in_maintenance & (state.silent | votes.maybe_down)),
         has_sound_majority,
         is_disturbed: sound != settings.all_monitors(),
         ..Facts::default()
@@ -271,13 +306,16 @@ impl Memory {
         };
         let last = std::mem::replace(&mut self.state, *own);
         let (old, new) = (self.entries, own.lists.unwrap_or_default());
-        let moved = (old.readdressed ^ new.readdressed) | (old.by_name ^ new.by_name);
+        let moved = old.addresses.differences(new.addresses) | (old.by_name ^ new.by_name);
         facts.relisted |=
             new.listed & (!alike(&last, own) | moved | last.groups.by_tcp ^ own.groups.by_tcp);
         let keep = |old: Set, value: Set| old & !new.listed | value & new.listed;
         self.entries = Lists {
             renamed: keep(old.renamed, new.renamed),
-            readdressed: keep(old.readdressed, new.readdressed),
+            addresses: Addresses {
+                second: keep(old.addresses.second, new.addresses.second),
+                inherited: keep(old.addresses.inherited, new.addresses.inherited),
+            },
             by_name: keep(old.by_name, new.by_name),
             ..new
         };

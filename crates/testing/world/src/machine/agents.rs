@@ -66,11 +66,7 @@ impl Agent {
 
     fn send(&mut self, host: usize, world: &mut World, is_goodbye: bool) {
         let arrival = Arrival {
-            source: (
-                fleet::address(host, has(world.state.readdressed, host)),
-                40_000,
-            )
-                .into(),
+            source: (world.state.addresses.of(host), 40_000).into(),
             interface: devices::interface(1 << host),
             at: clock::monotonic(),
         };

@@ -16,7 +16,7 @@ use tokio::sync::watch;
 
 use super::{SharedWorld, World, clock, engine::WorldEngine, files::DOMAIN, peers::Peers};
 use crate::{
-    fleet::{self, IN_RACK, REMOTE, Set, has, members},
+    fleet::{self, IN_RACK, REMOTE, Set, members},
     messages::Message,
     scenario::Fault,
     state::MonitorState,
@@ -74,7 +74,7 @@ impl World {
         let hosts = fleet::select(name.trim_end_matches(DOMAIN)) & !self.state.without_dns;
         let host = members(hosts).next().ok_or(Unresolved::NoSuchName)?;
         Ok(ResolvedName {
-            addresses: vec![fleet::address(host, has(self.state.readdressed, host)).into()],
+            addresses: vec![self.state.addresses.of(host).into()],
             ttl: DNS_TTL,
             doubt: None,
         })

@@ -10,7 +10,14 @@ use heartprobe_rows::{
 };
 use heartprobe_time::Moment;
 use heartprobe_verdicts::connection::ConnectionResult;
-use probe_common::{beat::Beat, index::TargetIndex, maps::ProbePolicy, wire::HEALTH_UNKNOWN};
+use probe_common::{
+    beat::Beat,
+    host::short_identity,
+    index::TargetIndex,
+    maps::{ProbeKind, ProbePolicy, Settings},
+    pong::Pong,
+    wire::{HEALTH_UNKNOWN, Message},
+};
 
 use super::{SharedWorld, clock, devices};
 use crate::fleet::{self, has};
@@ -41,6 +48,28 @@ impl WorldEngine {
     }
 }
 
+/// Passes a pong with its host's name through the receiver's checks. Returns whether it counts.
+fn receive_pong(
+    table: &Table,
+    class: &ProbePolicy,
+    target: TargetIndex,
+    seq: u32,
+    name: &str,
+) -> bool {
+    let settings = Settings {
+        rows: u32::MAX,
+        ..Settings::default()
+    };
+    let message = Message {
+        session: short_identity(name),
+        ..Message::ping(target.0, seq, settings.epoch, 0).pong(HEALTH_UNKNOWN, 0, 0, 0)
+    };
+    let pong = Pong::verify(&message.encode(&settings.keys[0]), class.probe, &settings).unwrap();
+    let (row, check) = (&table.rows()[target], &table.hosts()[target]);
+    let (_, rtt) = pong.apply_checked(row, check, class, row.address().unwrap(), RTT_NS.into());
+    rtt.is_some()
+}
+
 impl Engine for WorldEngine {
     fn send(
         &mut self,
@@ -59,10 +88,15 @@ impl Engine for WorldEngine {
             let address = Ipv4Addr::from(address.v4().expect("the world has only IPv4"));
             let (host, seq) = (fleet::host_at(address), row.open());
             let left = !has(own.unrouted, host);
-            let answers = !has(state.silent | own.cut_off(), host)
-                && address == fleet::address(host, has(state.readdressed, host));
+            let class = &classes[row.class()];
+            let answers = state.responder(self.monitor, address).is_some_and(|host| {
+                if port == TCP_PORT || class.probe != ProbeKind::Heartprobe {
+                    return row.record(seq, RTT_NS, false, HEALTH_UNKNOWN, 0);
+                }
+                let name = fleet::name(host, has(state.renamed, host));
+                receive_pong(table, class, target, seq, &name)
+            });
             if answers {
-                row.record(seq, RTT_NS, false, HEALTH_UNKNOWN, 0);
                 row.set_ingress(devices::interface(1 << host));
             }
             if left && port == TCP_PORT {
@@ -82,7 +116,7 @@ impl Engine for WorldEngine {
                     result,
                     redirected_to: None,
                 };
-                let timeout = u64::from(classes[row.class()].timeout_ns);
+                let timeout = u64::from(class.timeout_ns);
                 self.connections.push_back((at + timeout, ended));
             }
             departures.push(Departure {

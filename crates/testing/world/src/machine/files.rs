@@ -43,6 +43,9 @@ pub fn write_config(folder: &Path, scenario: &Scenario, groups: GroupSettings) {
     if let Some(time) = settings.incident_after {
         config["defaults"]["incident_after"] = format!("{time}s").into();
     }
+    if let Some(min) = settings.min_up {
+        config["groups"][min.group]["min_up"] = min.hosts.into();
+    }
     if settings.owners {
         config["incidents"]["owner_label"] = "team".into();
     }
@@ -99,7 +102,7 @@ fn entry(host: usize, lists: Lists) -> Value {
     let target = if has(lists.by_name, host) {
         HOSTS[host].name.clone() + DOMAIN
     } else {
-        fleet::address(host, has(lists.readdressed, host)).to_string()
+        lists.addresses.of(host).to_string()
     };
     let mut labels = Value::from_iter(HOSTS[host].labels);
     labels["__meta_name"] = fleet::name(host, has(lists.renamed, host)).into();

@@ -34,6 +34,8 @@ faults! {
     NoDnsName = "no-dns-name",
     Rename = "rename",
     Readdress = "readdress",
+    /// A database is off, and a web server moves to its address: web-4 to that of db-1.
+    ReuseAddress = "reuse-address",
     MoveToGroup = "move-to-group",
     ListByName = "list-by-name",
     Maintenance = "maintenance",
@@ -41,6 +43,8 @@ faults! {
     // Faults of hosts that can differ between monitors.
     NoRoute = "no-route",
     TunnelDown = "tunnel-down",
+    /// Packets between the hosts and the monitors are lost, although there is a route.
+    Blackhole = "blackhole",
     Unlist = "unlist",
     RenameGroup = "rename-group",
     ProbeByTcp = "probe-by-tcp",
@@ -90,7 +94,7 @@ impl Fault {
     pub fn affected(self, selected: Set) -> Set {
         match self {
             Self::IgnorePings => selected & *SWITCHES,
-            Self::StopPostgres | Self::StopSidecars => selected & *DATABASES,
+            Self::StopPostgres | Self::StopSidecars | Self::ReuseAddress => selected & *DATABASES,
             // Hosts name their switch as their parent, and groups declare the services.
             Self::Rename => selected & !*SWITCHES,
             Self::MoveToGroup => selected & !*SWITCHES & !*DATABASES,

@@ -5,8 +5,8 @@
 
 use rand::{RngExt as _, SeedableRng as _, rngs::SmallRng, seq::IndexedRandom as _};
 
-use super::{Event, Fault, Scenario, Seconds, Settings};
-use crate::fleet::{ALL, HOSTS, Set, members};
+use super::{Event, Fault, MinUp, Scenario, Seconds, Settings};
+use crate::fleet::{ALL, HOSTS, IN_GROUP, Set, members};
 
 impl Scenario {
     pub fn random(seed: u64) -> Self {
@@ -17,6 +17,10 @@ impl Scenario {
         let mut faults = vec![Fault::PowerOff];
         for _ in 0..dice.0.random_range(1..=4) {
             faults.push(dice.pick(&possible));
+        }
+        // Clusters exist for this fault, so it is more frequent than the others.
+        if settings.monitors > 1 && dice.0.random_bool(0.2) {
+            faults.push(Fault::Blackhole);
         }
         let mut events = Vec::new();
         for _ in 0..dice.0.random_range(3..=10) {
@@ -67,7 +71,16 @@ impl Dice {
             resolve_after: self.pick(&[120, 120, 300]),
             owners: self.0.random_bool(0.3),
             lists_late: self.duration(&[(0, 0), (0, 0), (3, 40)]),
+            min_up: self.0.random_bool(0.2).then(|| self.min_up()),
         }
+    }
+
+    fn min_up(&mut self) -> MinUp {
+        // Nobody scales switches, which are the first group.
+        let group = self.0.random_range(1..IN_GROUP.len());
+        let size = IN_GROUP[group].count_ones();
+        let hosts = self.pick(&[0, 1, size / 2, size * 3 / 4, size - 1, size]);
+        MinUp { group, hosts }
     }
 
     fn event(&mut self, fault: Fault, earlier: &[Event], settings: &Settings) -> Event {
@@ -90,9 +103,8 @@ impl Dice {
                 .0
                 .random_range(2..=(800 / (event.length + event.gap)).min(15));
         }
-        let is_local = self
-            .0
-            .random_bool(if fault.is_of_monitors() { 0.9 } else { 0.5 });
+        let is_mostly_local = fault.is_of_monitors() || fault == Fault::Blackhole;
+        let is_local = self.0.random_bool(if is_mostly_local { 0.9 } else { 0.5 });
         if settings.monitors > 1 && fault.can_differ_between_monitors() && is_local {
             event.monitors = 0;
             for _ in 0..self.0.random_range(1..=settings.monitors.div_ceil(2)) {

@@ -9,8 +9,8 @@ use std::{fmt, str::FromStr};
 
 use anyhow::{Context as _, Result, bail, ensure};
 
-use super::{Event, Fault, Scenario, Seconds, Settings};
-use crate::fleet::{members, select};
+use super::{Event, Fault, MinUp, Scenario, Seconds, Settings};
+use crate::fleet::{GROUPS, members, select};
 
 pub fn clock_time(time: Seconds) -> String {
     format!("{:02}:{:02}", time / 60, time % 60)
@@ -19,6 +19,17 @@ pub fn clock_time(time: Seconds) -> String {
 fn seconds(text: &str) -> Result<Seconds> {
     let (minutes, seconds) = text.split_once(':').context("expected MM:SS")?;
     Ok(minutes.parse::<Seconds>()? * 60 + seconds.parse::<Seconds>()?)
+}
+
+fn min_up(text: &str) -> Result<MinUp> {
+    let (name, hosts) = text
+        .split_once(':')
+        .context("expected min_up=GROUP:HOSTS")?;
+    let group = GROUPS.iter().position(|&group| group == name);
+    Ok(MinUp {
+        group: group.with_context(|| format!("there is no group {name:?}"))?,
+        hosts: hosts.parse()?,
+    })
 }
 
 impl fmt::Display for Scenario {
@@ -39,6 +50,9 @@ impl fmt::Display for Scenario {
         }
         if settings.lists_late > 0 {
             write!(f, " lists_late={}", clock_time(settings.lists_late))?;
+        }
+        if let Some(MinUp { group, hosts }) = settings.min_up {
+            write!(f, " min_up={}:{hosts}", GROUPS[group])?;
         }
         self.events
             .iter()
@@ -82,6 +96,7 @@ impl FromStr for Scenario {
                 Some(("resolve_after", value)) => settings.resolve_after = seconds(value)?,
                 Some(("owners", value)) => settings.owners = value.parse()?,
                 Some(("lists_late", value)) => settings.lists_late = seconds(value)?,
+                Some(("min_up", value)) => settings.min_up = Some(min_up(value)?),
                 _ => bail!("unknown setting {word:?}"),
             }
         }

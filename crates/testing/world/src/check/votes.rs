@@ -1,0 +1,59 @@
+//! What the votes of `docs/cluster.md` allow when only some monitors reach a live host.
+
+use crate::{
+    fleet::{DATABASES, Set, filter, has},
+    scenario::Settings,
+    state::State,
+};
+
+/// A monitor changes its vote at the first reply, which comes within one interval.
+const REVOTE: usize = 7;
+
+/// The live hosts that some monitor does not reach, by what the cluster may make of that.
+pub struct Votes {
+    pub disputed: Set,
+    /// No observer may reach them.
+    pub maybe_unknown: Set,
+    /// Most observers may miss them, while none gets a signed reply.
+    pub maybe_down: Set,
+    /// Most observers may miss them, while none gets any reply.
+    pub maybe_dead: Set,
+}
+
+impl Votes {
+    /// Counts the votes in the last of the `recent` states. A reply is certain to count only from a
+    /// `sound` monitor, and for a host that all monitors list `alike`.
+    pub fn count(settings: Settings, recent: &[State], sound: Set, alike: Set) -> Self {
+        let state = &recent[recent.len() - 1];
+        let (mut missed, mut unreached) = ([0; 5], [0; 5]);
+        let span = if settings.monitors > 1 { REVOTE } else { 1 };
+        for old in recent.iter().rev().take(span) {
+            for (number, own) in old.monitors.iter().enumerate() {
+                missed[number] |= own.blackholed | old.misaddressed(own);
+                unreached[number] |= missed[number] | own.unrouted;
+            }
+        }
+        let observers = settings.observers.unwrap_or(settings.monitors) as u32;
+        let count =
+            |test: &dyn Fn(usize) -> bool| filter(settings.all_monitors(), test).count_ones();
+        let disputed = unreached.iter().fold(0, |all, own| all | own);
+        let unanswered = filter(disputed, |host| {
+            !has(alike, host)
+                || count(&|own| !has(sound, own) || has(unreached[own], host)) >= observers
+        });
+        let outvoted = filter(disputed, |host| {
+            count(&|own| has(missed[own], host)) > observers / 2
+        });
+        let signed = state
+            .monitors
+            .iter()
+            .fold(*DATABASES, |all, own| all & !own.groups.by_tcp);
+        let missed_by_all = filter(disputed, |host| count(&|own| !has(missed[own], host)) == 0);
+        Self {
+            disputed,
+            maybe_unknown: unanswered & !missed_by_all,
+            maybe_down: outvoted & (unanswered | !signed),
+            maybe_dead: outvoted & unanswered,
+        }
+    }
+}
