@@ -5,7 +5,7 @@ use std::time::Duration;
 use heartprobe_tests::{
     config::{after, fleet},
     daemon::{Daemon, State},
-    dns::Dns,
+    dns::{Dns, dnsmasq},
     http,
     net::{Net, WIRE},
     peer::Host,
@@ -153,4 +153,23 @@ fn check_config_refuses_unknown_names_and_limits_the_wait_for_dns() {
         assert_eq!(code, Some(2), "{said}");
         assert!(said.contains(told), "{said}");
     }
+}
+
+#[test]
+fn name_that_dns_refuses_is_resolved_by_the_c_library() {
+    require_root!("unshare", "dnsmasq");
+    let net = Net::new();
+    let _host = Host::start(&net.fleet, HOST);
+    let etc = Dns::start(&net.monitor);
+    etc.write("resolv.conf", "nameserver 127.0.0.2\nsearch lan\n");
+    // The server refuses all names outside example.org.
+    let record = format!("--host-record=pi.local.example.org,nas.example.org,{HOST}");
+    let _server = Process::start(&net.monitor, dnsmasq().arg(record));
+    // Only the C library reads these variables, so they stand in for a module such as mDNS.
+    let mut program = etc.heartprobe();
+    program
+        .env("LOCALDOMAIN", "example.org")
+        .env("RES_OPTIONS", "ndots:2");
+    let daemon = Daemon::run_by(program, &net.monitor, &fleet(&["pi.local", "nas"]));
+    daemon.until_targets(2, "up", NOTICED);
 }

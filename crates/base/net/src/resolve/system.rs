@@ -5,7 +5,7 @@ use std::{
     fs,
     net::{IpAddr, SocketAddr},
     os::unix::fs::MetadataExt,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use heartprobe_os::threads;
@@ -91,22 +91,34 @@ impl System {
         if let Some(answer) = self.in_hosts(name) {
             return answer;
         }
-        match self.addresses(name).await {
-            // Other name services may know a name that DNS does not: the machine's own name, mDNS, LDAP.
-            Err(unknown @ (Unresolved::NoSuchName | Unresolved::NoAddress)) => {
-                match threads::look_up(name, 0).await {
-                    Ok(found) => usable(found.iter().map(SocketAddr::ip).collect(), NO_TTL, None),
-                    Err(_) => Err(unknown),
-                }
-            }
-            answer => answer,
-        }
+        let asked_at = Instant::now();
+        let failure = match self.addresses(name).await {
+            Ok(found) => return Ok(found),
+            Err(failure) => failure,
+        };
+        // Other name services may know the name: the machine's own name, mDNS, LDAP.
+        let doubt = match failure {
+            Unresolved::NoSuchName | Unresolved::NoAddress => None,
+            Unresolved::NoAnswer(_) if is_mdns_name(name) => None,
+            // The C library asks DNS too. A silent server would block a thread for each name, and
+            // a failing one may answer only one of the two queries.
+            Unresolved::NoAnswer(_) if asked_at.elapsed() < TIMEOUT => Some(failure.clone()),
+            _ => return Err(failure),
+        };
+        let found = threads::look_up(name, 0).await.map_err(|_| failure)?;
+        usable(found.iter().map(SocketAddr::ip).collect(), NO_TTL, doubt)
     }
 
     /// Returns the failure of a lookup that DNS could not answer.
     pub(super) fn no_answer(&self, why: &dyn Display) -> Unresolved {
         Unresolved::NoAnswer(format!("no answer from {}: {why}", self.servers))
     }
+}
+
+/// Returns whether a name is in `.local`, for which systemd-resolved refuses DNS queries.
+fn is_mdns_name(name: &str) -> bool {
+    let parts = name.trim_end_matches('.').rsplit_once('.');
+    parts.is_some_and(|(_, domain)| domain.eq_ignore_ascii_case("local"))
 }
 
 /// Drops the addresses that the configuration would reject as targets.
