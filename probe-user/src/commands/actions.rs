@@ -113,7 +113,6 @@ impl TestArgs {
     fn run(self) -> anyhow::Result<ExitCode> {
         let mut config = crate::features::load_config(&self.config)?;
         let lists = config.read_lists(true)?;
-        config.add(&lists);
         let rules = config
             .features
             .get::<heartprobe_actions::ActionSettings>()
@@ -134,7 +133,7 @@ impl TestArgs {
                 rule.name
             )));
         };
-        let fleet = config.take_fleet(|_| None);
+        let fleet = config.fleet(&lists);
         let named = fleet.named(name).into_iter();
         let named = named.filter_map(|index| fleet.target(index));
         let covered: Vec<_> = named

@@ -41,8 +41,7 @@ impl BeatUrlsArgs {
         for error in errors {
             tracing::warn!("{error}; the URLs of services on its hosts may be missing");
         }
-        config.add(&lists);
-        let fleet = config.take_fleet(|_| None).succeed(&Fleet::default(), &[]);
+        let fleet = config.fleet(&lists).succeed(&Fleet::default(), &[]);
         let jobs = settings.jobs_in(&fleet);
         let jobs = jobs.iter().map(|job| ("job", job.id(), job.identity()));
         let services = fleet.services().filter_map(|(_, service)| {
@@ -55,10 +54,13 @@ impl BeatUrlsArgs {
         let base = self
             .base_url
             .unwrap_or_else(|| format!("http://{}:9863", heartprobe_agent::status::host_name()));
+        let canonical = canonical_ids(self.name.as_deref().unwrap_or_default(), &fleet);
         let is_wanted = |id: &str| {
-            self.name
-                .as_deref()
-                .is_none_or(|name| id == name || id.ends_with(&format!("/{name}")))
+            self.name.as_deref().is_none_or(|name| {
+                id == name
+                    || id.ends_with(&format!("/{name}"))
+                    || canonical.iter().any(|one| one == id)
+            })
         };
         let rows = jobs
             .chain(services)
@@ -81,4 +83,16 @@ impl BeatUrlsArgs {
         }
         Ok(ExitCode::SUCCESS)
     }
+}
+
+/// Returns `HOST/NAME` with the label of each target that `HOST` means.
+fn canonical_ids(id: &str, fleet: &Fleet) -> Vec<String> {
+    let (host, name) = id.rsplit_once('/').unwrap_or_default();
+    let hosts = fleet
+        .named(host)
+        .into_iter()
+        .filter_map(|host| fleet.target(host));
+    hosts
+        .map(|host| format!("{}/{name}", host.label()))
+        .collect()
 }

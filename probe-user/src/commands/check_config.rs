@@ -85,7 +85,6 @@ impl CheckConfigArgs {
         if !self.no_dns {
             names::check(&config, &self.config_file, &lists)?;
         }
-        config.add(&lists);
         let printed = self.print(config, &lists);
         let skipped: usize = lists.iter().map(|list| list.skipped).sum();
         // Before a failure to print: a reader that leaves early must not turn this into a success.
@@ -98,14 +97,16 @@ impl CheckConfigArgs {
     }
 
     fn print(&self, mut config: Config, lists: &[ReadList]) -> anyhow::Result<()> {
+        let fleet = config.fleet(lists);
         if self.targets {
-            stdout::print(TargetTable(&config.take_fleet(|_| None)))?;
+            stdout::print(TargetTable(&fleet))?;
             return Ok(());
         }
+        config.add(lists);
         stdout::print(ConfigReport(&config))?;
         let incidents = config.incidents.clone();
         stdout::print(ListTable(lists))?;
-        let fleet = config.take_fleet(|_| None).succeed(&Fleet::default(), &[]);
+        let fleet = fleet.succeed(&Fleet::default(), &[]);
         let load = limits::load(&fleet, &config.transmit)?;
         stdout::print(NetworkCost::of(
             &fleet,
@@ -114,6 +115,9 @@ impl CheckConfigArgs {
         ))?;
         for warning in incidents::warnings(&incidents, &fleet) {
             stdout::line(format_args!("warning: {warning}"))?;
+        }
+        for name in fleet.ambiguous_names_since(&Fleet::default()) {
+            stdout::line(format_args!("warning: {name}"))?;
         }
         for problem in fleet.parent_problems().values() {
             stdout::line(format_args!("warning: {problem}"))?;

@@ -16,7 +16,7 @@ use std::{
 
 use anyhow::anyhow;
 use heartprobe_config as config;
-use heartprobe_fleet::{Fleet, Origin};
+use heartprobe_fleet::Fleet;
 use heartprobe_incidents::{
     IncidentSettings, Severity,
     replay::{Outage, Replay},
@@ -112,14 +112,8 @@ impl ReplayArgs {
     pub fn run(self) -> anyhow::Result<ExitCode> {
         let mut config = crate::features::load_config(&self.config_file)?;
         let lists = config.read_lists(true)?;
-        let first_listed = config.targets.len();
-        config.add(&lists);
         let settings = IncidentSettings::clone(&config.incidents);
-        let mut fleet = config.take_fleet(|_| None);
-        for target in fleet.targets.iter_mut().skip(first_listed).flatten() {
-            target.origin = Origin::Listed;
-        }
-        let fleet = Arc::new(fleet.succeed(&Fleet::default(), &[]));
+        let fleet = Arc::new(config.fleet(&lists).succeed(&Fleet::default(), &[]));
         let outages = match &self.file {
             Some(path) => {
                 file::read(path, &fleet).map_err(|error| anyhow!("{}: {error}", path.display()))

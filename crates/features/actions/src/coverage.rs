@@ -37,15 +37,16 @@ impl Scope {
     /// Returns whether it contains a target.
     pub fn contains(&self, fleet: &Fleet, target: &Target) -> bool {
         let group = fleet.group_of(target);
-        let is_in = |list: &[Box<str>], name: &str| {
-            list.is_empty() || list.iter().any(|one| **one == *name)
-        };
-        is_in(&self.groups, &group.name)
+        (self.groups.is_empty() || self.has_group(&group.name))
             && self.labels.iter().all(|(name, value)| {
                 let mut labels = fleet.all_labels_of(target);
                 labels.any(|label| label.0 == *name && label.1 == *value)
             })
-            && (self.targets.is_empty() || is_in(&self.targets, &target.label().to_string()))
+            && (self.targets.is_empty()
+                || self
+                    .targets
+                    .iter()
+                    .any(|name| fleet.is_called(target, name)))
     }
 }
 

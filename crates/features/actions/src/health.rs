@@ -51,6 +51,7 @@ async fn health(
         target: target.into(),
     };
     let overview = live.overview();
+    let id = overview.fleet.canonical_id(id);
     respond(
         &overview,
         overview.find(&Subject::Target(id)).as_ref(),

@@ -18,6 +18,7 @@ use std::{
 };
 
 use arc_swap::ArcSwap;
+use heartprobe_fleet::Fleet;
 use probe_common::siphash::identity;
 
 pub use self::{
@@ -107,8 +108,14 @@ impl Default for JobBoard {
 }
 
 impl JobBoard {
-    /// Sets the jobs at `now`. One with a new rhythm is expected from now on.
+    #[cfg(test)]
     pub fn configure(&self, jobs: &[Arc<Job>], now: u64) {
+        self.configure_in(None, jobs, now);
+    }
+
+    /// Sets the jobs at `now`. One with a new rhythm is expected from now on. Reports under a plain
+    /// name count for the host that the name means in this fleet.
+    pub(crate) fn configure_in(&self, fleet: Option<&Fleet>, jobs: &[Arc<Job>], now: u64) {
         let (old, mut table) = (self.table.load(), JobTable::default());
         for job in jobs {
             let known = old.by_id.get(&job.id()).map(|old| old.record.clone());
@@ -124,9 +131,15 @@ impl JobBoard {
         // Hosts often call themselves without their domain. A short name that several have stands for none.
         let mut short: HashMap<[u64; 2], Vec<&Entry>> = HashMap::new();
         for entry @ Entry { job, .. } in &table.jobs {
-            let name = job
-                .host
-                .as_ref()
+            let plain = fleet.and_then(|fleet| job.plain_host(fleet));
+            if let Some(host) = plain {
+                short
+                    .entry([identity(host), job.identity()[1]])
+                    .or_default()
+                    .push(entry);
+            }
+            let name = plain
+                .or(job.host.as_deref())
                 .filter(|host| host.parse::<std::net::IpAddr>().is_err());
             if let Some((host, _)) = name.and_then(|host| host.split_once('.')) {
                 short
@@ -147,7 +160,7 @@ impl JobBoard {
         self.version.fetch_add(1, SeqCst);
     }
 
-    /// Continues at `now` with what the last run has saved. To be called after the first [`JobBoard::configure`].
+    /// Continues at `now` with what the last run has saved. To be called after the first [`JobBoard::configure_in`].
     pub fn restore(&self, mut saved: SavedJobs, now: u64) {
         let (clock, stopped) = (
             WallClock {

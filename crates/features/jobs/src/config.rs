@@ -95,6 +95,7 @@ impl JobSettings {
         let mut excess: Option<Excess> = None;
         let (mut jobs, mut search) = (self.jobs.clone(), TargetSearch::new(fleet));
         let mut ids: HashSet<_> = jobs.iter().map(|job| job.id()).collect();
+        let configured = ids.clone();
         for (selector, job) in &self.selected {
             let found = search.find(selector);
             let targets = found
@@ -102,7 +103,11 @@ impl JobSettings {
                 .filter_map(|index| fleet.target(TargetIndex(index)));
             for (done, target) in (0..).zip(targets) {
                 let job = job.on(target.label().to_string());
-                if !ids.insert(job.id()) {
+                let plain = fleet
+                    .plain_name(target)
+                    .map(|host| job.on(host.into()).id());
+                let has_own_entry = plain.is_some_and(|id| configured.contains(&id));
+                if has_own_entry || !ids.insert(job.id()) {
                     continue;
                 }
                 if jobs.len() == MOST_WITH_HOSTS {

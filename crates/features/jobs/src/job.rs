@@ -59,6 +59,13 @@ impl Job {
         named.unwrap_or_default()
     }
 
+    /// Returns the [plain name](Fleet::plain_name) of a host that is written as `NAME@ADDRESS`.
+    pub(crate) fn plain_host<'a>(&self, fleet: &'a Fleet) -> Option<&'a str> {
+        let host = self.host.as_ref().filter(|host| host.contains('@'))?;
+        let mut targets = fleet.named(host).into_iter();
+        targets.find_map(|target| fleet.plain_name(fleet.target(target)?))
+    }
+
     /// Returns its labels together with those of its `target`.
     pub(crate) fn all_labels(
         &self,

@@ -45,8 +45,9 @@ impl JobSelector {
             .and_then(|&host| fleet.target(host));
         let labels = job.all_labels(fleet, target);
         let address = target.and_then(|target| Some(target.address?.ip()));
+        let host = target.map(|target| (fleet, target));
         self.0
-            .matches(address, |name| labels.get(name).map(Cow::from))
+            .matches_host(host, address, |name| labels.get(name).map(Cow::from))
     }
 }
 

@@ -191,7 +191,7 @@ impl Inputs {
             }
         }
         jobs.truncate(MOST_WITH_HOSTS);
-        board.configure(&jobs, now);
+        board.configure_in(fleet, &jobs, now);
         self.departed.retain(|id, (record, left)| {
             let is_recent = now.saturating_sub(*left) < DEPARTED_KEPT.as_millis() as u64;
             if is_recent && ids.contains(id) {

@@ -89,13 +89,15 @@ impl<'a> Sums<'a> {
         let mut parts: BTreeMap<Vec<bool>, Vec<u32>> = BTreeMap::new();
         for number in targets {
             let name = LazyCell::new(|| numbers.id(number).target);
+            let target = numbers.fleet().target(TargetIndex(number));
+            let host = target.map(|target| (numbers.fleet(), target));
             // The history has no addresses.
-            let address = match numbers.fleet().target(TargetIndex(number)) {
+            let address = match target {
                 Some(target) => target.address.map(|address| address.ip()),
                 None => name.parse().ok(),
             };
             let selected = periods.iter().map(|period| {
-                selector.matches(address, |label| match label {
+                selector.matches_host(host, address, |label| match label {
                     "target" => Some(Cow::from(&**name)),
                     label => period.labels.get(label).map(Cow::from),
                 })

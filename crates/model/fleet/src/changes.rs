@@ -19,7 +19,10 @@ impl Fleet {
     /// fleet, in ascending order. All other targets have the same group, settings, labels and
     /// parents as before. Returns `None` if that cannot be promised, and the reader must rebuild.
     pub fn changes_since(&self, older: &Self) -> Option<Vec<TargetIndex>> {
-        if !self.has_classes_of(older) || !self.labels.starts_with(&older.labels) {
+        if !self.has_classes_of(older)
+            || !self.labels.starts_with(&older.labels)
+            || self.ambiguous_names_since(older).next().is_some()
+        {
             return None;
         }
         let changed: Vec<_> = self.unequal_targets(older).collect();

@@ -8,7 +8,10 @@ use std::{
 use foldhash::quality::FixedState;
 use probe_common::index::{ServiceIndex, TargetIndex};
 
-use super::{Fleet, Group, Service, SharedAddresses, TargetId, parents::ParentsOfClasses};
+use super::{
+    Fleet, Group, Service, SharedAddresses, TargetId, namesakes::AmbiguousNames,
+    parents::ParentsOfClasses,
+};
 
 /// A sorted multimap from 32-bit keys to numbers. For a million targets, a hash map would take several times the memory and time.
 #[derive(Debug)]
@@ -75,6 +78,8 @@ const fn upper_half(key: u64) -> u32 {
 /// The index of a fleet, created on first use. A copy of the fleet creates its own, since it may change.
 #[derive(Debug, Default)]
 pub struct Index {
+    /// Copies keep this, because numbered targets no longer have the order of their lists.
+    pub(super) ambiguous_names: Arc<AmbiguousNames>,
     targets: OnceLock<Numbers>,
     services: OnceLock<Numbers>,
     pub(super) parents: ParentsOfClasses,
@@ -83,7 +88,10 @@ pub struct Index {
 
 impl Clone for Index {
     fn clone(&self) -> Self {
-        Self::default()
+        Self {
+            ambiguous_names: self.ambiguous_names.clone(),
+            ..Self::default()
+        }
     }
 }
 
@@ -112,7 +120,7 @@ impl Fleet {
     pub fn named(&self, name: &str) -> Vec<TargetIndex> {
         let groups = || self.groups.iter().filter(|group| !group.gone);
         let find = |group: &Group, target: &str| {
-            self.find(&TargetId {
+            self.find_written(&TargetId {
                 group: group.name.clone(),
                 target: target.into(),
             })

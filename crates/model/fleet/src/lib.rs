@@ -66,6 +66,7 @@ pub use self::{
     identity::Identity,
     index::Index,
     labels::{LabelSet, LabelSets},
+    namesakes::AmbiguousName,
     parents::is_own_parent,
     part::{GroupDigest, Part},
     patch::{FleetPatch, PatchLimits},

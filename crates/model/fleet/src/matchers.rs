@@ -70,6 +70,16 @@ impl MatchedValue {
 }
 
 impl LabelMatcher {
+    fn matches_other_name(&self, fleet: &Fleet, target: &Target) -> Option<bool> {
+        if let MatchedValue::Text(name) = &self.value {
+            return Some(fleet.is_called(target, name));
+        }
+        let plain = fleet.plain_name(target);
+        plain.map_or(Some(false), |plain| {
+            self.value.matches(plain, &mut self.progress())
+        })
+    }
+
     fn progress(&self) -> MutexGuard<'_, Progress> {
         self.progress.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -96,8 +106,19 @@ impl LabelMatchers {
         address: Option<IpAddr>,
         value: impl Fn(&str) -> Option<Cow<'a, str>>,
     ) -> bool {
+        self.matches_host(None, address, value)
+    }
+
+    /// Works like [`Self::matches`]. If the host is in a fleet, `target` also matches the
+    /// [other names](Fleet::is_called) that it has there.
+    pub fn matches_host<'a>(
+        &self,
+        host: Option<(&Fleet, &Target)>,
+        address: Option<IpAddr>,
+        value: impl Fn(&str) -> Option<Cow<'a, str>>,
+    ) -> bool {
         self.conditions.iter().all(|matcher| {
-            let is_same = match (&matcher.value, value(&matcher.name)) {
+            let mut is_same = match (&matcher.value, value(&matcher.name)) {
                 (MatchedValue::Network(network, _), None) => {
                     Some(address.is_some_and(|ip| network.contains(&ip)))
                 }
@@ -105,6 +126,10 @@ impl LabelMatchers {
                     wanted.matches(&value.unwrap_or_default(), &mut matcher.progress())
                 }
             };
+            if let (Some(false), "target", Some((fleet, target))) = (is_same, &*matcher.name, host)
+            {
+                is_same = matcher.matches_other_name(fleet, target);
+            }
             is_same == Some(!matcher.is_negated)
         })
     }
@@ -127,9 +152,11 @@ impl LabelMatchers {
 
     /// Returns whether all conditions hold for a target.
     pub fn matches_target(&self, fleet: &Fleet, target: &Target) -> bool {
-        self.matches(target.address.map(|at| at.ip()), |name| {
-            label_of(fleet, target, name)
-        })
+        self.matches_host(
+            Some((fleet, target)),
+            target.address.map(|at| at.ip()),
+            |name| label_of(fleet, target, name),
+        )
     }
 
     /// Returns the selector for all of these labels.

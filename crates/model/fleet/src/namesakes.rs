@@ -1,21 +1,61 @@
 //! Gives distinct names to discovered hosts that share one, such as the `gw` of each site.
+//! Users may still write the plain name, which means the first listed host.
+
+use std::{collections::BTreeMap, fmt, sync::Arc};
 
 use probe_common::index::TargetIndex;
 
 use super::{
-    Fleet, Identity, Name, Origin, Target,
+    Fleet, Identity, Name, Origin, Target, TargetId,
     index::{Numbers, hash},
 };
 
+/// The hosts of one group that discovery lists under one name. It prints as a warning.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AmbiguousName {
+    plain: TargetId,
+    /// The full names of the first two hosts, each with its list.
+    hosts: [(Arc<str>, String); 2],
+}
+
+/// By group and plain name.
+pub(super) type AmbiguousNames = BTreeMap<TargetId, AmbiguousName>;
+
+impl fmt::Display for AmbiguousName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let TargetId { group, target } = &self.plain;
+        let [(first, first_list), (second, second_list)] = &self.hosts;
+        write!(
+            f,
+            "group {group}: several hosts are named {target}; that name means the first listed, \
+             {first} in {first_list}, and not {second} in {second_list}. Give each host its own name"
+        )
+    }
+}
+
 impl Fleet {
     /// Renames the listed targets that share a name within their group, but not an endpoint, to
-    /// `NAME@ENDPOINT`. None keeps the plain name, because the choice would depend on their order.
+    /// `NAME@ENDPOINT`. None keeps the plain name, or its history would depend on their order.
     /// A name in the configuration stays that target's alone. Returns the renamed targets.
     ///
     /// Targets with services are not renamed. Their heartbeats carry the plain name, so a healthy
     /// host that is listed twice, or that sends from another address, would get dead services.
     pub fn rename_namesakes(&mut self) -> Vec<TargetIndex> {
+        self.rename_listed_namesakes(|_| "a list".into())
+    }
+
+    /// Works like [`Self::rename_namesakes`]. `list_of` names a target's list, for the warning.
+    pub fn rename_listed_namesakes(
+        &mut self,
+        list_of: impl Fn(TargetIndex) -> String,
+    ) -> Vec<TargetIndex> {
         let namesakes = self.namesakes();
+        let names = namesakes
+            .iter()
+            .filter_map(|hosts| self.ambiguous_name(hosts, &list_of));
+        self.index.ambiguous_names =
+            Arc::new(names.map(|name| (name.plain.clone(), name)).collect());
+        let namesakes = namesakes.concat();
         let mut repeated = self.patch_limits.repeated.to_vec();
         for index in &namesakes {
             let Some(target) = &mut self.targets[index.get()] else {
@@ -23,11 +63,10 @@ impl Fleet {
             };
             // A change of any namesake can change the names of the others.
             repeated.push(hash(&Identity::of(target)));
-            let distinct = format!("{}@{}", target.label(), target.endpoint()).into();
+            let distinct = full_name(target).into();
             match &mut target.name {
                 Name::Given(name) => *name = distinct,
                 Name::Alias(alias) => alias.name = distinct,
-                // The name is the endpoint, so it is distinct already.
                 Name::Address | Name::Dns(_) => {}
             }
         }
@@ -36,7 +75,83 @@ impl Fleet {
         namesakes
     }
 
-    fn namesakes(&self) -> Vec<TargetIndex> {
+    fn ambiguous_name(
+        &self,
+        hosts: &[TargetIndex],
+        list_of: &impl Fn(TargetIndex) -> String,
+    ) -> Option<AmbiguousName> {
+        let mut hosts = hosts
+            .iter()
+            .filter_map(|&index| Some((index, self.target(index)?)));
+        let first = hosts.next()?;
+        let second = hosts.find(|(_, other)| other.endpoint() != first.1.endpoint())?;
+        let group = self.groups.get(self.class_of(first.1).group as usize)?;
+        Some(AmbiguousName {
+            plain: TargetId {
+                group: group.name.clone(),
+                target: first.1.name.text()?.into(),
+            },
+            hosts: [first, second].map(|(index, host)| (full_name(host).into(), list_of(index))),
+        })
+    }
+
+    /// Returns the names that have become ambiguous, or mean another host, since an `older` fleet.
+    pub fn ambiguous_names_since<'a>(
+        &'a self,
+        older: &'a Self,
+    ) -> impl Iterator<Item = &'a AmbiguousName> {
+        let names = self.index.ambiguous_names.values();
+        names.filter(|name| older.first_listed(&name.plain) != Some(&name.hosts[0].0))
+    }
+
+    fn first_listed(&self, plain: &TargetId) -> Option<&Arc<str>> {
+        Some(&self.index.ambiguous_names.get(plain)?.hosts[0].0)
+    }
+
+    /// Returns `gw` for `gw@192.0.2.1`, if that is the first listed of its namesakes.
+    pub fn plain_name<'a>(&self, target: &'a Target) -> Option<&'a str> {
+        let full = target.name.text()?;
+        let (plain, _) = full.rsplit_once('@')?;
+        let first = self.first_listed(&TargetId {
+            group: self.group_of(target).name.clone(),
+            target: plain.into(),
+        })?;
+        (**first == *full).then_some(plain)
+    }
+
+    /// Returns whether a user means this target by `name`, within its group.
+    pub fn is_called(&self, target: &Target, name: &str) -> bool {
+        target.label().with_text(|label| label == name)
+            || self.plain_name(target) == Some(name)
+            || has_full_name(target, name)
+    }
+
+    /// Finds a target as a user writes it. Both `gw` and `gw@192.0.2.1` keep their meaning while
+    /// later namesakes come and go. Stored ids need [`Self::find`], which is exact.
+    pub fn find_written(&self, id: &TargetId) -> Option<TargetIndex> {
+        let find = |target: &str| {
+            self.find(&TargetId {
+                group: id.group.clone(),
+                target: target.into(),
+            })
+        };
+        let exact_or_first = self.find(id).or_else(|| find(self.first_listed(id)?));
+        exact_or_first.or_else(|| {
+            let index = find(id.target.rsplit_once('@')?.0)?;
+            has_full_name(self.target(index)?, &id.target).then_some(index)
+        })
+    }
+
+    /// Returns the id of the target that a user means, or else the id as it is written.
+    pub fn canonical_id(&self, written: TargetId) -> TargetId {
+        let target = self
+            .find_written(&written)
+            .and_then(|index| self.target(index));
+        target.map_or(written, |target| self.id_of(target))
+    }
+
+    /// Returns the targets to rename, by name and in the order of the lists.
+    fn namesakes(&self) -> Vec<Vec<TargetIndex>> {
         let key = |target: &Target| hash(&self.identity(target));
         let named = self
             .iter()
@@ -60,9 +175,26 @@ impl Fleet {
             if all.iter().all(|(_, other)| may_be_renamed(other))
                 && all.iter().any(|(_, other)| other.endpoint() != endpoint)
             {
-                namesakes.extend(all.iter().map(|&(index, _)| index));
+                namesakes.push(all.iter().map(|&(index, _)| index).collect());
             }
         }
         namesakes
     }
+}
+
+/// Returns the name that tells a target from its namesakes.
+fn full_name(target: &Target) -> String {
+    match target.name {
+        Name::Given(_) | Name::Alias(_) => format!("{}@{}", target.label(), target.endpoint()),
+        // The name is the endpoint, so it is distinct already.
+        Name::Address | Name::Dns(_) => target.label().to_string(),
+    }
+}
+
+/// Returns whether a namesake would give the target this name.
+fn has_full_name(target: &Target, name: &str) -> bool {
+    target.origin == Origin::Listed
+        && name.rsplit_once('@').is_some_and(|(plain, endpoint)| {
+            target.name.text() == Some(plain) && target.endpoint() == endpoint
+        })
 }

@@ -8,7 +8,7 @@ use std::{
 
 use probe_common::index::{ClassIndex, TargetIndex};
 
-use super::{Class, Fleet, TargetId};
+use super::{Class, Fleet, Target, TargetId};
 
 /// The numbers of the parents of a class; `None` for those that are not in the fleet.
 type Parents = Box<[Option<TargetIndex>]>;
@@ -45,9 +45,15 @@ impl Fleet {
     /// Finds a parent. One without a group is the only target of that name.
     fn find_parent(&self, id: &TargetId) -> Option<TargetIndex> {
         if !id.group.is_empty() {
-            return self.find(id);
+            return self.find_written(id);
         }
-        match *self.named(&id.target) {
+        let mut named = self.named(&id.target);
+        if named.len() > 1 {
+            // Namesakes in another group must not take a parent away from its children.
+            let is_exact = |target: &Target| target.label().with_text(|text| *text == *id.target);
+            named.retain(|&index| self.target(index).is_some_and(is_exact));
+        }
+        match *named {
             [only] => Some(only),
             _ => None,
         }
@@ -114,7 +120,7 @@ where
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Name, Target, TargetId};
+    use crate::Name;
 
     #[test]
     fn target_is_never_its_own_parent() {

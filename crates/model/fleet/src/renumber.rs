@@ -28,6 +28,7 @@ pub(super) fn renumber(new: Fleet, old: &Fleet) -> Fleet {
         classes: old.classes.clone(),
         detail: new.detail,
         labels: new.labels,
+        index: new.index.clone(),
         part: new.part,
         unread: new.unread,
         patch_limits: new.patch_limits,

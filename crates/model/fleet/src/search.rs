@@ -116,7 +116,7 @@ impl<'a> TargetSearch<'a> {
                     named.retain(|&index| {
                         self.fleet
                             .target(index)
-                            .is_some_and(|target| target.label().to_string() == *text)
+                            .is_some_and(|target| self.fleet.is_called(target, text))
                     });
                     Ok(named.iter().map(|index| index.0).collect())
                 }
@@ -146,6 +146,11 @@ impl<'a> TargetSearch<'a> {
                 (label_of(fleet, target, name).unwrap_or_default(), index.0)
             });
             let mut column: Column<'a> = values.collect();
+            if name == "target" {
+                column.extend(fleet.iter().filter_map(|(index, target)| {
+                    Some((fleet.plain_name(target)?.into(), index.0))
+                }));
+            }
             column.sort_unstable();
             column
         });

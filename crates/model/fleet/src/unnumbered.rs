@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use probe_common::index::ClassIndex;
 
-use super::{Fleet, LabelSets, Origin, Target};
+use super::{Fleet, Index, LabelSets, Origin, Target};
 
 impl Fleet {
     /// Returns the configured targets of this fleet, without numbers.
@@ -12,7 +12,10 @@ impl Fleet {
     pub fn configured(&self) -> Self {
         let is_configured = |target: &&Target| target.origin == Origin::Configured;
         let targets = self.targets.iter().flatten().filter(is_configured);
-        self.unnumbered(targets.cloned())
+        Self {
+            index: Index::default(),
+            ..self.unnumbered(targets.cloned())
+        }
     }
 
     /// Returns all targets without numbers.
@@ -27,6 +30,7 @@ impl Fleet {
     pub(super) fn unnumbered(&self, targets: impl Iterator<Item = Target>) -> Self {
         let mut fleet = Self {
             detail: self.detail,
+            index: self.index.clone(),
             part: self.part.clone(),
             unread: self.unread.clone(),
             ..Self::default()

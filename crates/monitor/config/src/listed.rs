@@ -9,6 +9,7 @@ use std::{
 use heartprobe_fleet::{Class, Detail, Fleet, LabelSets, Origin, Target, shares::TargetShare};
 use heartprobe_values::egress::HostAddresses;
 use heartprobe_yaml::problem::{Errors, Problems};
+use probe_common::index::TargetIndex;
 
 use super::{
     Config, ConfiguredTarget, TargetLists, TargetSource, budget::Budget, listing::Listing,
@@ -71,8 +72,7 @@ pub fn add_listed(
     }
     fleet.classes = table.classes;
     fleet.labels = table.labels.into_sets();
-    fleet.rename_namesakes();
-    let problems = drop_repeated(fleet, &starts);
+    let problems = settle_names(fleet, &starts);
     settle_detail(fleet, detail);
     Ok(problems)
 }
@@ -99,14 +99,20 @@ pub(super) fn settle_detail(fleet: &mut Fleet, configured: Option<Detail>) {
     });
 }
 
-/// Removes targets that their group already has. `lists` are the files, each with the index of its first target. Returns what is
-/// wrong with those that name a host like another one, by their number.
-fn drop_repeated(fleet: &mut Fleet, lists: &[(usize, &Path)]) -> BTreeMap<usize, String> {
+/// Renames namesakes, and removes targets that their group already has. `lists` are the files, each
+/// with the index of its first target. Returns the problems of lists that lose a host, by number.
+fn settle_names(fleet: &mut Fleet, lists: &[(usize, &Path)]) -> BTreeMap<usize, String> {
+    let list_of = |index: TargetIndex| {
+        let after = lists.partition_point(|&(start, _)| start <= index.get());
+        after.checked_sub(1)
+    };
+    fleet.rename_listed_namesakes(|index| {
+        list_of(index).map_or_else(String::new, |list| lists[list].1.display().to_string())
+    });
     let mut found: BTreeMap<usize, (String, usize)> = BTreeMap::new();
     for (index, what) in fleet.drop_repeated() {
-        let after = lists.partition_point(|&(start, _)| start <= index.get());
         // Targets of the configuration were compared when it was read.
-        if let Some(list) = after.checked_sub(1) {
+        if let Some(list) = list_of(index) {
             found.entry(list).or_insert((what, 0)).1 += 1;
         }
     }
@@ -183,30 +189,32 @@ impl Config {
         }
         self.classes = table.classes;
         self.labels = table.labels.into_sets();
-        self.rename_namesakes(&mut listed);
         (listed, errors)
     }
 
-    /// Gives the targets of these lists the names that they have in the monitor.
-    fn rename_namesakes(&self, lists: &mut [ReadList]) {
-        if lists.is_empty() {
-            return;
+    /// Returns the fleet that the monitor makes of the configuration and these lists, without
+    /// numbers. The lists must not have been [added](Self::add).
+    pub fn fleet(&self, lists: &[ReadList]) -> Fleet {
+        let (mut fleet, starts) = self.fleet_with(lists);
+        if !lists.is_empty() {
+            settle_names(&mut fleet, &starts);
         }
-        let (mut fleet, _) = self.fleet_with(lists);
-        let mut listed: Vec<_> = lists
-            .iter_mut()
-            .flat_map(|list| &mut list.targets)
-            .collect();
-        for index in fleet.rename_namesakes() {
-            let name = fleet.target(index).and_then(|target| target.name.text());
-            listed[index.get() - self.targets.len()].name = name.map(Box::from);
-        }
+        fleet.detail = self.detail.unwrap_or_else(|| Detail::of(fleet.len()));
+        fleet
     }
 
     /// Adds the targets of these lists. As in the monitor, one that its group already has counts once.
     pub fn add(&mut self, lists: &[ReadList]) {
+        if lists.is_empty() {
+            return;
+        }
+        let (mut fleet, _) = self.fleet_with(lists);
         let listed = lists.iter().flat_map(|list| list.targets.iter().cloned());
         self.targets.extend(listed);
+        for index in fleet.rename_namesakes() {
+            let name = fleet.target(index).and_then(|target| target.name.text());
+            self.targets[index.get()].name = name.map(Box::from);
+        }
         let mut known = HashSet::new();
         let is_new = self.targets.iter().map(|target| {
             let group = self.classes[target.class.get()].group;
@@ -220,14 +228,16 @@ impl Config {
     /// Finds hosts of lists that would not be probed, because another one has their name.
     pub(super) fn find_duplicate_names(&self, lists: &[ReadList]) -> Vec<String> {
         let (mut fleet, starts) = self.fleet_with(lists);
-        drop_repeated(&mut fleet, &starts).into_values().collect()
+        settle_names(&mut fleet, &starts).into_values().collect()
     }
 
     /// Returns the configured and the listed targets, and the index at which each list starts.
     fn fleet_with<'a>(&self, lists: &'a [ReadList]) -> (Fleet, Vec<(usize, &'a Path)>) {
         let convert = |target: &ConfiguredTarget| Some(target.clone().into_target(|_| None));
         let mut fleet = Fleet {
+            groups: self.groups.clone(),
             classes: self.classes.clone(),
+            labels: self.labels.clone(),
             targets: self.targets.iter().map(convert).collect(),
             ..Fleet::default()
         };

@@ -4,6 +4,7 @@ mod encodings;
 mod files;
 mod lists;
 mod mappings;
+mod namesakes;
 mod patches;
 mod probes;
 mod secrets;

@@ -112,6 +112,17 @@ fn warn_of_missing_key(config: &Config) {
     }
 }
 
+fn log_ambiguous_names(old: &Fleet, fleet: &Fleet) {
+    const MAX_LOGGED: usize = 20;
+    let mut names = fleet.ambiguous_names_since(old);
+    for name in names.by_ref().take(MAX_LOGGED) {
+        tracing::warn!("{name}");
+    }
+    if let more @ 1.. = names.count() {
+        tracing::warn!("{more} more names are ambiguous; heartprobe check-config lists them");
+    }
+}
+
 /// Returns this monitor's shard of the configured and discovered targets, and whether any discovery source has problems.
 fn first_fleet(
     config: &mut Config,
@@ -341,6 +352,7 @@ impl Daemon {
             earlier.restore_late(&self.monitor, &old, &stage);
         }
         self.discovery.report_unread(&old, &self.fleet);
+        log_ambiguous_names(&old, &self.fleet);
         self.router
             .update_receivers(&mut self.monitor, &self.fleet)?;
         if self.fleet.detail != old.detail {

@@ -58,7 +58,7 @@ async fn of_target(
             group: group.into(),
             target: name.into(),
         };
-        let target = overview.fleet.find(&id)?;
+        let target = overview.fleet.find_written(&id)?;
         let state = overview.verdict(target).state();
         Some(if overview.maintenance.contains_key(&target) {
             (format!("{}, in maintenance", state.name()), GREY)

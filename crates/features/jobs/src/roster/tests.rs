@@ -2,7 +2,7 @@ use std::time::SystemTime;
 
 use heartprobe_agent::beats::job::Outcome;
 use heartprobe_config::testing;
-use heartprobe_fleet::UnreadList;
+use heartprobe_fleet::{Name, Origin, UnreadList};
 use heartprobe_live::maintenance::{Hosts, MaintenanceWindow};
 
 use super::*;
@@ -146,4 +146,20 @@ fn jobs_beyond_the_limit_are_a_finding_that_names_them() {
     );
     assert!(roster.unwatched(finding.since).unwrap().is_explained);
     assert_eq!(apply(""), None);
+}
+
+#[test]
+fn report_under_a_plain_name_counts_for_the_first_listed_host() {
+    let (roster, (settings, mut fleet)) = (Roster::default(), read("192.0.2.9, 192.0.2.1"));
+    for target in fleet.targets.iter_mut().flatten().take(2) {
+        (target.name, target.origin) = (Name::Given("gw".into()), Origin::Listed);
+    }
+    fleet.rename_namesakes();
+    let job = settings.selected[0].1.clone();
+    roster.configure(settings, Vec::new(), clock::unix_millis());
+    follow(&roster, fleet);
+    for host in ["gw", "gw@192.0.2.9"] {
+        let found = roster.board.job(job.on(host.into()).identity());
+        assert_eq!(found.unwrap().id(), "gw@192.0.2.9/dump");
+    }
 }

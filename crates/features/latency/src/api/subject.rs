@@ -76,6 +76,7 @@ impl Subject {
     /// A host that was removed keeps its past.
     fn host(live: &Live, overview: &Overview<'_>, id: TargetId) -> Self {
         let fleet = &overview.fleet;
+        let id = fleet.canonical_id(id);
         let found = fleet
             .find(&id)
             .and_then(|index| Some((index, fleet.target(index)?)));

@@ -10,6 +10,7 @@ use axum::{
     routing::get,
 };
 use futures_util::{StreamExt as _, stream};
+use heartprobe_fleet::{Fleet, TargetId};
 use heartprobe_history::PastEvent;
 use heartprobe_http::access::Client;
 use heartprobe_live::{events::Event, snapshot::Live};
@@ -45,8 +46,21 @@ pub(super) fn router() -> Router<Arc<WebState>> {
 }
 
 impl EventFilter {
-    /// Returns whether an event is one of these.
-    pub fn has(&self, event: &PastEvent) -> bool {
+    /// Returns the targets that `target` means in this fleet, which may have other labels.
+    pub(super) fn meant_targets(&self, fleet: &Fleet) -> Vec<TargetId> {
+        let named = self.target.iter().flat_map(|name| fleet.named(name));
+        named
+            .filter_map(|index| Some(fleet.id_of(fleet.target(index)?)))
+            .collect()
+    }
+
+    /// Returns whether an event is one of these. `meant` are the [`Self::meant_targets`].
+    pub fn has(&self, meant: &[TargetId], event: &PastEvent) -> bool {
+        let is_meant = |(group, target): (&str, &str)| {
+            meant
+                .iter()
+                .any(|id| *id.group == *group && *id.target == *target)
+        };
         if event.is_maintenance() {
             // Its hosts are `GROUP/TARGET` or a selector.
             let hosts = &*event.target;
@@ -62,14 +76,19 @@ impl EventFilter {
                     wanted.is_empty() || group == Some(wanted) || names("group", wanted)
                 })
                 && self.target.as_deref().is_none_or(|wanted| {
-                    hosts == wanted || target == Some(wanted) || names("target", wanted)
+                    hosts == wanted
+                        || target == Some(wanted)
+                        || names("target", wanted)
+                        || group.zip(target).is_some_and(is_meant)
                 });
         }
         let is_group = |wanted: &String| **wanted == *event.group;
         let is_target = |wanted: &String| {
             let in_group = wanted.strip_prefix(&*event.group);
             let in_group = in_group.and_then(|rest| rest.strip_prefix('/'));
-            **wanted == *event.target || in_group == Some(&*event.target)
+            **wanted == *event.target
+                || in_group == Some(&*event.target)
+                || is_meant((&event.group, &event.target))
         };
         let is_state = |states: &StateList| event.to.is_some_and(|to| states.contains(to));
         self.group.as_ref().is_none_or(is_group)
@@ -103,6 +122,8 @@ async fn follow_events(
 struct EventStream {
     live: Arc<Live>,
     filter: EventFilter,
+    /// A version of the fleet, and the targets that the filter means in it.
+    meant: (u64, Vec<TargetId>),
     /// What is sent first.
     first: Option<sse::Event>,
     /// Events that happened while the client was away.
@@ -125,6 +146,7 @@ impl EventStream {
         Self {
             live,
             filter,
+            meant: Default::default(),
             first: Some(first),
             missed,
             events,
@@ -158,7 +180,11 @@ impl EventStream {
             }
             self.last = event.sequence;
             let event = PastEvent::from(&*event);
-            if self.filter.has(&event) {
+            let fleet = self.live.whole_fleet();
+            if self.meant.0 != fleet.version {
+                self.meant = (fleet.version, self.filter.meant_targets(&fleet));
+            }
+            if self.filter.has(&self.meant.1, &event) {
                 let data = serde_json::to_string(&event).ok()?;
                 return Some(position(self.last).data(data));
             }

@@ -230,11 +230,12 @@ async fn find(
         state: query.state,
         maintenance: query.maintenance,
     };
+    let meant = filter.meant_targets(&shared.web.exporter.live.whole_fleet());
     let is_wanted = move |event: &PastEvent| {
         (since..until).contains(&event.time)
             && query.after.is_none_or(|after| after.has(event))
             && (event.is_news() || query.additions && event.from.is_none())
-            && filter.has(event)
+            && filter.has(&meant, event)
     };
     let live = &shared.web.exporter.live;
     let board = live.extensions.board::<history::HistoryBoard>();

@@ -116,6 +116,7 @@ async fn get_target(
         target: target.into(),
     };
     let live = &shared.web.exporter.live;
+    let id = live.whole_fleet().canonical_id(id);
     let detail = TargetDetail::of(&live.overview(), &id);
     let mut detail = detail.ok_or_else(|| {
         let detail = format!("there is no target {:?} in group {:?}", id.target, id.group);

@@ -1,0 +1,89 @@
+//! What a name means if discovery gives it to several hosts.
+
+use heartprobe_fleet::{Fleet, TargetSearch, matchers::LabelMatchers};
+use probe_common::index::TargetIndex;
+
+use super::files::{fleet, folder};
+
+const FIRST: &str = "gw@192.0.2.9";
+const SECOND: &str = "gw@192.0.2.1";
+
+/// Returns the successor of `old`, in which these addresses are called `gw`.
+fn gateways(addresses: &str, old: &Fleet) -> Fleet {
+    let (_folder, config) = folder(
+        "targets: [{name: pc, address: 192.0.2.7}], labels: {via: gw},
+         overrides: [{match: pc, parents: [a/gw, '{{ labels.via }}', a/gw@192.0.2.9]},
+                     {match: gw, interval: 7s}],
+         file_sd_configs: [{files: [t/a.yml]}],
+         relabel_configs: [{target_label: target, replacement: gw}]",
+        &[("a.yml", &format!("- targets: [{addresses}]"))],
+    );
+    fleet(config).unwrap().succeed(old, &[])
+}
+
+fn labels(fleet: &Fleet, targets: impl Iterator<Item = TargetIndex>) -> Vec<String> {
+    targets
+        .map(|index| fleet.target(index).unwrap().label().to_string())
+        .collect()
+}
+
+fn parents(fleet: &Fleet) -> Vec<String> {
+    let child = fleet.target(fleet.named("pc")[0]).unwrap();
+    labels(fleet, fleet.parents(child.class).iter().flatten().copied())
+}
+
+fn selected(fleet: &Fleet, selector: &str) -> Vec<String> {
+    let selector = LabelMatchers::try_from(selector.to_owned()).unwrap();
+    let found = TargetSearch::new(fleet).find(&selector);
+    let matching = fleet
+        .iter()
+        .filter(|(_, target)| selector.matches_target(fleet, target));
+    assert!(
+        matching.map(|(index, _)| index.0).eq(found.iter()),
+        "{selector}"
+    );
+    labels(fleet, found.iter().map(TargetIndex))
+}
+
+#[test]
+fn plain_name_means_the_first_listed_host() {
+    let fleet = gateways("192.0.2.9, 192.0.2.1", &Fleet::default());
+    assert_eq!(parents(&fleet), [FIRST; 3]);
+    for (selector, expected) in [
+        ("target=gw", &[FIRST][..]),
+        ("target=gw@192.0.2.1", &[SECOND]),
+        ("target!=gw", &["pc", SECOND]),
+        ("target=~gw|db", &[FIRST]),
+        ("target=~gw.*", &[FIRST, SECOND]),
+        ("target!~gw|pc", &[SECOND]),
+    ] {
+        assert_eq!(selected(&fleet, selector), expected, "{selector}");
+    }
+}
+
+#[test]
+fn override_applies_to_all_namesakes() {
+    let fleet = gateways("192.0.2.9, 192.0.2.1", &Fleet::default());
+    let intervals = fleet
+        .iter()
+        .map(|(_, target)| fleet.class_of(target).interval.as_secs());
+    assert_eq!(intervals.collect::<Vec<_>>(), [5, 7, 7]);
+}
+
+#[test]
+fn plain_name_follows_the_order_of_the_list() {
+    let old = gateways("192.0.2.9, 192.0.2.1", &Fleet::default());
+    let new = gateways("192.0.2.1, 192.0.2.9", &old);
+    assert_eq!(selected(&new, "target=gw"), [SECOND]);
+    assert_eq!(new.ambiguous_names_since(&old).count(), 1);
+    assert_eq!(new.ambiguous_names_since(&new).count(), 0);
+}
+
+#[test]
+fn full_name_still_works_when_the_namesake_has_left() {
+    let old = gateways("192.0.2.9, 192.0.2.1", &Fleet::default());
+    let new = gateways("192.0.2.9", &old);
+    assert_eq!(parents(&new), ["gw"; 3]);
+    assert_eq!(selected(&new, "target=gw@192.0.2.9"), ["gw"]);
+    assert_eq!(selected(&new, "target=gw@192.0.2.1"), [""; 0]);
+}
