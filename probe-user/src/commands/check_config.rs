@@ -119,6 +119,9 @@ impl CheckConfigArgs {
         for name in fleet.ambiguous_names_since(&Fleet::default()) {
             stdout::line(format_args!("warning: {name}"))?;
         }
+        for warning in fleet.shared_name_warnings() {
+            stdout::line(format_args!("warning: {warning}"))?;
+        }
         for problem in fleet.parent_problems().values() {
             stdout::line(format_args!("warning: {problem}"))?;
         }

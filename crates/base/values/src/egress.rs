@@ -1,6 +1,6 @@
 //! How the probes of a class leave the monitor.
 
-use std::{net::IpAddr, sync::Arc};
+use std::{collections::HashMap, net::IpAddr, sync::Arc};
 
 /// Source address, interface and DSCP of a class. `None` leaves the choice to the routing table or the monitor's default.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -58,6 +58,9 @@ impl AddressFamily {
         matches!(self, Self::Any | Self::PreferIpv6) || self == Self::of(ip)
     }
 }
+
+/// All addresses of the DNS names that have several, by name in lower case.
+pub type AddressSets = HashMap<Arc<str>, Arc<[IpAddr]>>;
 
 /// The addresses of a name, at most one of each family.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

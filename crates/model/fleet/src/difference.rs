@@ -56,13 +56,18 @@ fn changed_services<'a>(
     let service = |fleet: &'a Fleet, index| {
         let service = fleet.service(index)?;
         let host = fleet.host_of(service)?;
-        Some((service, host.address, host.class))
+        Some((
+            service,
+            host.address,
+            host.class,
+            fleet.beat_sources(service),
+        ))
     };
     let services = old.services.len().max(new.services.len()) as u32;
     let services = (0..services).map(ServiceIndex);
     services.filter_map(move |index| {
         let (before, after) = (service(old, index), service(new, index));
-        let (known, ..) = after.or(before)?;
+        let (known, ..) = after.as_ref().or(before.as_ref())?;
         (before != after).then_some((known.target, index))
     })
 }

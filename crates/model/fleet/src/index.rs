@@ -6,10 +6,11 @@ use std::{
 };
 
 use foldhash::quality::FixedState;
+use heartprobe_values::egress::AddressSets;
 use probe_common::index::{ServiceIndex, TargetIndex};
 
 use super::{
-    Fleet, Group, Service, SharedAddresses, TargetId, namesakes::AmbiguousNames,
+    Fleet, Group, Service, SharedAddresses, SharedNames, TargetId, namesakes::AmbiguousNames,
     parents::ParentsOfClasses,
 };
 
@@ -80,9 +81,12 @@ const fn upper_half(key: u64) -> u32 {
 pub struct Index {
     /// Copies keep this, because numbered targets no longer have the order of their lists.
     pub(super) ambiguous_names: Arc<AmbiguousNames>,
+    /// Copies keep this too.
+    pub(super) address_sets: Arc<AddressSets>,
     targets: OnceLock<Numbers>,
     services: OnceLock<Numbers>,
     pub(super) parents: ParentsOfClasses,
+    pub(super) shared_names: OnceLock<Arc<SharedNames>>,
     pub(super) shared_addresses: OnceLock<Arc<SharedAddresses>>,
 }
 
@@ -90,6 +94,7 @@ impl Clone for Index {
     fn clone(&self) -> Self {
         Self {
             ambiguous_names: self.ambiguous_names.clone(),
+            address_sets: self.address_sets.clone(),
             ..Self::default()
         }
     }

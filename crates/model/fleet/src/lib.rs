@@ -3,6 +3,7 @@
 #![forbid(unsafe_code)]
 
 mod address;
+mod beat_sources;
 mod body_pattern;
 mod capacity;
 mod changes;
@@ -32,6 +33,7 @@ pub mod selector;
 mod services;
 mod set;
 mod shared_addresses;
+mod shared_names;
 pub mod shares;
 mod target;
 mod unknown_services;
@@ -55,6 +57,7 @@ use probe_common::{
 
 pub use self::{
     address::TargetAddress,
+    beat_sources::BeatSources,
     body_pattern::{BodyPattern, BodyPatternError, BodySearch},
     capacity::{Capacity, MOST_CLASSES, MOST_GROUPS},
     chunks::ChunkedVec,
@@ -76,6 +79,7 @@ pub use self::{
     services::{AUTO_GROUP, Adopted, BeatsFrom, ExpectedService, Service},
     set::TargetSet,
     shared_addresses::SharedAddresses,
+    shared_names::{Claim, SharedNames},
     target::{Alias, Label, Name, Origin, Target},
     unknown_services::UnknownServices,
     unread::UnreadList,
@@ -340,9 +344,14 @@ impl Fleet {
     pub fn host_names(&self) -> std::vec::IntoIter<(&str, Duration)> {
         let names = self.targets.iter().flatten().filter_map(|target| {
             let class = self.class_of(target);
-            let name = target.host_name().filter(|_| class.needs_address())?;
+            let name = target.host_name()?;
+            let has_namesake = self.shared_names().needs_address_of(name);
+            if !class.needs_address() && !has_namesake {
+                return None;
+            }
             // The beats of a host that has moved are refused until its new address is known.
-            let is_bound = class.beats_from == BeatsFrom::Target && !class.services.is_empty();
+            let is_bound = (has_namesake || class.beats_from == BeatsFrom::Target)
+                && !class.services.is_empty();
             let interval = class.confirm_interval.unwrap_or(class.interval);
             Some((name, if is_bound { Duration::ZERO } else { interval }))
         });

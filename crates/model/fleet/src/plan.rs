@@ -27,6 +27,7 @@ impl Stage {
         // The prober must not wait for the indexes that are created here.
         new.parents(ClassIndex::default());
         new.shared_addresses();
+        new.shared_names();
         let fleet = Arc::new(new);
         Self { fleet, changes }
     }

@@ -30,7 +30,7 @@ pub enum BeatsFrom {
     /// Every address.
     #[default]
     Any,
-    /// Only the target's address.
+    /// Only the target's address, and the other addresses of its DNS name.
     Target,
 }
 
@@ -174,7 +174,7 @@ impl Fleet {
     }
 
     /// Keeps only one target for each service of a host, because beats cannot distinguish targets of the same host. Duplicates arise
-    /// when discovery lists a host that another group already has.
+    /// when discovery lists a host that another group already has. Namesakes keep their services.
     fn drop_duplicates(&self, services: &mut Vec<Service>) {
         if self
             .iter()
@@ -182,24 +182,24 @@ impl Fleet {
         {
             return;
         }
-        // The choice does not depend on their numbers.
-        let rank = |index: TargetIndex| {
-            let target = self.target(index)?;
-            let is_listed = target.origin == Origin::Listed;
-            Some((
-                is_listed,
-                &self.group_of(target).name,
-                target.label().to_string(),
-            ))
-        };
-        let mut owners = HashMap::new();
+        let (mut firsts, mut repeated) = (HashMap::new(), HashMap::new());
         for service in services.iter() {
-            let owner = owners.entry(service.identity).or_insert(service.target);
-            if service.target != *owner && rank(service.target) < rank(*owner) {
-                *owner = service.target;
+            let first = *firsts.entry(service.identity).or_insert(service.target);
+            if first != service.target {
+                let targets = repeated
+                    .entry(service.identity)
+                    .or_insert_with(|| vec![first]);
+                targets.push(service.target);
             }
         }
-        services.retain(|service| owners[&service.identity] == service.target);
+        for targets in repeated.values_mut() {
+            *targets = self.distinct_hosts(targets);
+            targets.sort_unstable();
+        }
+        services.retain(|service| {
+            let hosts = repeated.get(&service.identity);
+            hosts.is_none_or(|hosts| hosts.binary_search(&service.target).is_ok())
+        });
     }
 
     fn add_adopted(&self, services: &mut Vec<Service>, adopted: &[Adopted]) {
@@ -225,7 +225,7 @@ impl Fleet {
             // Otherwise any host could give a target a service that never beats, and so fails.
             let may_send = |host: &Target| {
                 self.class_of(host).beats_from == BeatsFrom::Any
-                    || host.address.is_some_and(|at| at.ip() == one.source)
+                    || self.addresses_of(host).any(|ip| ip == one.source)
             };
             let host = hosts.find(one);
             let Some(target) = host.filter(|&host| self.target(host).is_some_and(may_send)) else {
@@ -252,6 +252,8 @@ impl Fleet {
 pub(super) struct HostLookup {
     names: HashMap<u64, TargetIndex>,
     addresses: HashMap<IpAddr, TargetIndex>,
+    /// The discovered hosts whose name leads to another host, by name and address.
+    located: HashMap<(u64, IpAddr), TargetIndex>,
 }
 
 impl HostLookup {
@@ -284,11 +286,37 @@ impl HostLookup {
                     .or_insert(index);
             }
         }
-        Self { names, addresses }
+        let mut located = HashMap::new();
+        for (index, target) in fleet
+            .iter()
+            .filter(|(_, target)| target.origin == Origin::Listed)
+        {
+            let Some(full) = target.name.text() else {
+                continue;
+            };
+            if let Some(plain) = fleet.plain_name(target) {
+                names.entry(identity(plain)).or_insert(index);
+            }
+            let name = full
+                .rsplit_once('@')
+                .map_or_else(|| identity(&target.host()), |(plain, _)| identity(plain));
+            let first = names.get(&name).and_then(|&first| fleet.target(first));
+            for ip in fleet.addresses_of(target) {
+                if first.is_none_or(|first| fleet.addresses_of(first).all(|own| own != ip)) {
+                    choose(located.entry((name, ip)).or_insert(index), index);
+                }
+            }
+        }
+        Self {
+            names,
+            addresses,
+            located,
+        }
     }
 
     pub(super) fn find(&self, one: &Adopted) -> Option<TargetIndex> {
-        let by_name = self.names.get(&one.identity[0]);
+        let namesake = self.located.get(&(one.identity[0], one.source));
+        let by_name = namesake.or_else(|| self.names.get(&one.identity[0]));
         by_name.or_else(|| self.addresses.get(&one.source)).copied()
     }
 }

@@ -54,6 +54,8 @@ pub enum FaultSource {
     Notifications,
     /// The dead man's switch does not accept requests.
     Watchdog,
+    /// The heartbeats of hosts that share a name cannot be told apart.
+    Namesakes,
 }
 
 impl FaultSource {
@@ -73,6 +75,7 @@ impl FaultSource {
             Self::EmptyGroup => "empty",
             Self::Lists => "lists",
             Self::Renamed => "renamed",
+            Self::Namesakes => "namesakes",
             Self::Reload => "reload",
             Self::Overload => "overload",
             Self::Thread => "thread",

@@ -76,7 +76,8 @@ impl Daemon {
         if !matches!(self.progress, Progress::Idle) {
             return;
         }
-        let due = mem::take(&mut self.due);
+        let mut due = mem::take(&mut self.due);
+        due.sources |= due.names && self.fleet.shared_names().depend_on_dns();
         let mut detail = self.detail;
         let mut listed = self.discovery.listed.clone();
         let (cause, desired) = if let Some((config, answer)) = due.config {

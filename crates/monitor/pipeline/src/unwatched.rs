@@ -2,6 +2,7 @@
 //! Hosts that it cannot probe have a symptom instead, and are left to the tracker.
 
 mod monitor;
+mod namesakes;
 mod renamed;
 mod stale;
 mod tickets;
@@ -17,7 +18,7 @@ use heartprobe_time::Moment;
 use heartprobe_web::api::cluster::ClusterReader as _;
 
 pub(crate) use self::stale::VanishedBoard;
-use self::{renamed::RenamedHosts, stale::StaleAddresses};
+use self::{namesakes::Namesakes, renamed::RenamedHosts, stale::StaleAddresses};
 use crate::cluster::ClusterView;
 
 /// The source of the findings.
@@ -31,6 +32,7 @@ pub struct Unwatched {
 struct Memory {
     stale: StaleAddresses,
     renamed: RenamedHosts,
+    namesakes: Namesakes,
     quorum_lost: Option<Moment>,
     /// The ids of the findings of this run.
     found_again: HashSet<String>,
@@ -60,6 +62,7 @@ impl Unwatched {
         }
         memory.quorum_lost = None;
         memory.renamed.report(live, now);
+        memory.namesakes.report(live, now);
         if let Some(cluster) = cluster {
             live.extensions
                 .board::<Faults>()

@@ -94,6 +94,7 @@ impl Prober {
                 self.classes = fleet.classes.iter().map(Class::probe_policy).collect();
                 self.follow_ups.confirmations.set_classes(&fleet.classes);
                 self.services.part = fleet.part.clone();
+                self.services.sources.shared_names = fleet.shared_names().clone();
                 self.services.shared_addresses = fleet.shared_addresses().clone();
                 self.follow_ups.rejections.forget_addresses();
                 self.changes.steps = steps;
@@ -270,13 +271,18 @@ impl Prober {
             observed.table.rows(),
             &observed.sessions,
         );
-        if let Some((_, address, class)) = service
+        if let Some((service, address, class)) = service
             && let Some(known) = self.services.get_mut(index)
         {
             known.beats_from = self.fleet.classes[class.get()].beats_from;
             // No host has the broadcast address.
             let source = address.unwrap_or(Ipv4Addr::BROADCAST.into()).into();
-            let source = (known.beats_from == BeatsFrom::Target).then_some(source);
+            let sources = self.fleet.beat_sources(service);
+            // The kernel leaves the beats from all other addresses to the sockets.
+            let is_bound = known.beats_from == BeatsFrom::Target || sources.namesake.is_some();
+            let source = is_bound.then_some(source);
+            self.services
+                .set_sources(index, sources, observed.table.rows(), &observed.sessions);
             observed.table.clocks()[observed.sessions.row_index(index).get()]
                 .set_beat_source(source);
         }

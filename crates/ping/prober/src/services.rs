@@ -6,6 +6,7 @@
 mod beats;
 mod heard;
 mod session;
+mod sources;
 
 use std::{
     cmp::Reverse,
@@ -24,6 +25,7 @@ use probe_common::{
 };
 
 pub(super) use self::session::ServiceSession;
+use self::sources::SourceIndex;
 use super::{
     hosts::ServiceHosts,
     warnings::{BeatWarning, BeatWarnings},
@@ -51,6 +53,7 @@ pub(super) struct Services {
     addresses: BTreeSet<(IpAddr, u64, ServiceIndex)>,
     /// Services by the identity that such hosts use now.
     aliases: HashMap<[u64; 2], ServiceIndex>,
+    pub(super) sources: SourceIndex,
     /// Changes for the kernel, which finds each service by the identity that its beats have now.
     pub(super) directory: Vec<DirectoryChange>,
     checks: BinaryHeap<Reverse<(Moment, ServiceIndex)>>,
@@ -168,6 +171,7 @@ impl Services {
         let Some(known) = known else {
             return;
         };
+        self.sources.remove(number, &known);
         self.release(number, row.identity());
         if self.names.get(&known.name) == Some(&number) {
             self.names.remove(&known.name);

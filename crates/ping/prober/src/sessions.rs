@@ -59,6 +59,7 @@ impl Prober {
         limits.timeout += self.allowance_for_loss(known, limits);
         let has_failed = known.has_failed(newest);
         let lacks_address = known.lacks_address();
+        let is_in_doubt = known.may_be_misattributed();
         let is_planned = known.memory.restart.until(newest.seq) > now;
         let interface = self.beat_interface(known, Moment(newest.at));
         let (mut silence, carried) = self.silence(known, interface, Moment(newest.at), limits, now);
@@ -67,7 +68,8 @@ impl Prober {
             self.fitness.need(interface);
         }
         let timeout = self.fatal_silence(target, silence, limits, now);
-        let is_hidden = timeout.is_none() || lacks_address;
+        let awaits_first_beat = before == State::Pending && silence.counted < limits.timeout;
+        let is_hidden = timeout.is_none() || lacks_address || is_in_doubt && !awaits_first_beat;
         observed
             .sessions
             .set_silence(service, carried.filter(|_| !is_hidden), now);

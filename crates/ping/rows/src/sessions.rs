@@ -49,6 +49,8 @@ struct SessionEntry {
     /// The silence that the next run has to carry, ns, and when it was counted; 0: never.
     silence: AtomicU64,
     silence_at: AtomicU64,
+    /// Until when a beat that may be from a namesake of its host is reported.
+    ambiguous_until: AtomicU64,
 }
 
 /// The state of a service that is saved across restarts of the monitor. Only services that have sent beats have one.
@@ -221,6 +223,18 @@ impl Sessions {
         self.entries[service].is_named.store(is_named, Relaxed);
     }
 
+    /// Returns whether a recent beat may have come from the service's host or from a namesake.
+    pub fn is_ambiguous(&self, service: ServiceIndex, now: Moment) -> bool {
+        now.0 < self.entries[service].ambiguous_until.load(Relaxed)
+    }
+
+    /// Sets until when [`Self::is_ambiguous`] holds.
+    pub fn set_ambiguous(&self, service: ServiceIndex, until: Moment) {
+        self.entries[service]
+            .ambiguous_until
+            .store(until.0, Relaxed);
+    }
+
     /// Stores the new state of a service. Only for the prober.
     pub fn set_state(&self, service: ServiceIndex, state: State) {
         self.entries[service].state.store(state as u8, Relaxed);
@@ -245,6 +259,12 @@ impl Sessions {
         for count in [&entry.lost, &entry.restarts] {
             count.store(0, Relaxed);
         }
+        self.set_ambiguous(service, Moment(0));
+        self.forget_sender(service);
+    }
+
+    /// Drops the [memory](Self::memory) of a service. Only for the prober.
+    pub fn forget_sender(&self, service: ServiceIndex) {
         if let Some(memory) = self.memories.get(service.get()) {
             memory.store(None);
         }

@@ -247,6 +247,9 @@ impl LookupTask {
                 self.moved.push((name.clone(), address));
             }
         }
+        if self.names.take_new_sets() {
+            self.changed.get_or_insert(now);
+        }
     }
 
     fn publish(&mut self) {

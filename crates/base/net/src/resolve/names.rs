@@ -9,7 +9,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use heartprobe_values::egress::HostAddresses;
+use heartprobe_values::egress::{AddressSets, HostAddresses};
 
 use super::{LookupResult, ResolvedName, Unresolved};
 
@@ -33,6 +33,7 @@ pub struct Names {
     known: HashMap<Arc<str>, LookedUpName>,
     /// The names without a lookup in progress, ordered by the time of their next lookup.
     queue: BTreeSet<(Instant, Arc<str>)>,
+    has_new_sets: bool,
 }
 
 #[derive(Debug, Default)]
@@ -40,6 +41,8 @@ struct LookedUpName {
     address: Option<IpAddr>,
     /// An address of the other family, for groups that set `address_family`. It is chosen and kept by the same rules.
     other: Option<IpAddr>,
+    /// All addresses in ascending order, if there are several.
+    all: Option<Arc<[IpAddr]>>,
     /// Whether all queries were answered in the lookup that gave this address.
     is_certain: bool,
     /// Why the last lookup returned no address.
@@ -54,12 +57,30 @@ struct LookedUpName {
     due: Option<Instant>,
 }
 
+impl LookedUpName {
+    /// A family that the answer lacks keeps its addresses, because its query may have failed.
+    /// Returns whether the set has changed.
+    fn set_all(&mut self, mut all: Vec<IpAddr>) -> bool {
+        let earlier = self.all.as_deref().unwrap_or_default().iter().copied();
+        let is_lacking = |old: &IpAddr| all.iter().all(|new| new.is_ipv4() != old.is_ipv4());
+        let kept: Vec<_> = earlier.filter(is_lacking).chain(self.other).collect();
+        all.extend(kept);
+        all.sort_unstable();
+        all.dedup();
+        let all = (all.len() > 1).then(|| all.into());
+        std::mem::replace(&mut self.all, all) != self.all
+    }
+}
+
 /// The names that had an address and no longer exist, in lower case, each with the time of that news.
 pub type VanishedNames = HashMap<Arc<str>, Instant>;
 
 /// The addresses of names, as far as they are known.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Addresses(HashMap<Arc<str>, HostAddresses>);
+pub struct Addresses {
+    probed: HashMap<Arc<str>, HostAddresses>,
+    all: Arc<AddressSets>,
+}
 
 impl Addresses {
     /// Returns the address of a name, ignoring case.
@@ -69,7 +90,12 @@ impl Addresses {
 
     /// Returns its addresses of both families.
     pub fn both(&self, name: &str) -> Option<HostAddresses> {
-        self.0.get(&*name.to_ascii_lowercase()).copied()
+        self.probed.get(&*name.to_ascii_lowercase()).copied()
+    }
+
+    /// Returns all addresses of the names that have several.
+    pub fn all(&self) -> Arc<AddressSets> {
+        self.all.clone()
     }
 }
 
@@ -165,6 +191,7 @@ impl Names {
                 let others: Vec<_> = found.addresses.iter().copied().filter(is_other).collect();
                 let current = [before, other_before].into_iter().flatten().find(is_other);
                 known.other = choose(current, &others).or(current);
+                self.has_new_sets |= known.set_all(found.addresses);
                 known.is_certain = found.doubt.is_none();
                 // The interval is not spread, or a host that moves could miss a second ping.
                 spread(name, found.ttl.clamp(MIN_TTL, MAX_TTL)).max(known.interval)
@@ -193,17 +220,23 @@ impl Names {
         }
     }
 
+    /// Returns whether [`Addresses::all`] has changed since the last call.
+    pub fn take_new_sets(&mut self) -> bool {
+        std::mem::take(&mut self.has_new_sets)
+    }
+
     /// Returns all addresses that are known.
     pub fn addresses(&self) -> Addresses {
-        let known = self.known.iter();
-        Addresses(
-            known
-                .filter_map(|(name, known)| {
-                    let (usual, other) = (known.address?, known.other);
-                    Some((name.clone(), HostAddresses { usual, other }))
-                })
-                .collect(),
-        )
+        let probed = self.known.iter().filter_map(|(name, known)| {
+            let (usual, other) = (known.address?, known.other);
+            Some((name.clone(), HostAddresses { usual, other }))
+        });
+        let all = self.known.iter();
+        let all = all.filter_map(|(name, known)| Some((name.clone(), known.all.clone()?)));
+        Addresses {
+            probed: probed.collect(),
+            all: Arc::new(all.collect()),
+        }
     }
 
     /// Returns the names that keep an address which DNS has withdrawn.

@@ -129,3 +129,57 @@ fn beats_from_target_adopts_no_service_from_another_address() {
     let hosts: Vec<_> = list(&fleet).into_iter().map(|(_, host, _)| host).collect();
     assert_eq!(hosts, ["b"]);
 }
+
+/// Returns a fleet in which `prod` and `staging` each discover an `sql` at one of these addresses.
+fn namesakes(services: &[&str], addresses: [u8; 2]) -> Fleet {
+    let mut fleet = fleet(services, &addresses.map(|last| ("sql", last)));
+    fleet.groups = ["prod", "staging"].map(Group::named).into();
+    fleet.classes.push(Class {
+        group: 1,
+        ..fleet.classes[0].clone()
+    });
+    for (class, target) in (0..).zip(fleet.targets.iter_mut().flatten()) {
+        (target.class, target.origin) = (ClassIndex(class), Origin::Listed);
+    }
+    fleet
+}
+
+fn groups_with_services(fleet: Fleet, adopted: &[Adopted]) -> Vec<String> {
+    let fleet = fleet.succeed(&Fleet::default(), adopted);
+    let hosts = fleet
+        .services()
+        .map(|(_, service)| fleet.host_of(service).unwrap());
+    hosts
+        .map(|host| fleet.group_of(host).name.to_string())
+        .collect()
+}
+
+#[test]
+fn namesakes_keep_their_services_unless_they_share_an_address() {
+    assert_eq!(
+        groups_with_services(namesakes(&["db"], [1, 1]), &[]),
+        ["prod"]
+    );
+    let mut fleet = namesakes(&["db"], [1, 2]);
+    fleet.targets[0].as_mut().unwrap().name = Name::Dns("sql".into());
+    assert_eq!(
+        groups_with_services(fleet.clone(), &[]),
+        ["prod", "staging"]
+    );
+    let both = [1, 2].map(|last| IpAddr::from([192, 0, 2, last]));
+    let fleet = fleet.with_address_sets(Arc::new([("sql".into(), both.into())].into()));
+    assert_eq!(groups_with_services(fleet, &[]), ["prod"]);
+}
+
+#[test]
+fn adopted_service_joins_the_namesake_at_its_source() {
+    let adopted = [
+        heard("sql", "a", 2),
+        heard("sql", "b", 1),
+        heard("sql", "c", 9),
+    ];
+    assert_eq!(
+        groups_with_services(namesakes(&[], [1, 2]), &adopted),
+        ["staging", "prod", "prod"]
+    );
+}

@@ -89,7 +89,8 @@ impl PlanInputs {
         let resolve = |name: &str| self.names.both(name);
         match desired {
             DesiredFleet::Moved => {
-                let mut fleet = (*self.current).clone().at_addresses(resolve);
+                let fleet = (*self.current).clone().at_addresses(resolve);
+                let mut fleet = fleet.with_address_sets(self.names.all());
                 fleet.part = fleet.part.map(|part| part.at_addresses(resolve));
                 Ok(Plan::new(vec![Stage::new(&self.current, fleet)]))
             }
@@ -118,6 +119,12 @@ impl PlanInputs {
         let mut fleet = patch_listed(whole, lists, self.detail, share, resolve)?;
         if has_moved {
             fleet = fleet.at_addresses(resolve);
+        }
+        fleet = fleet.with_address_sets(self.names.all());
+        // The patch has placed the services by the earlier addresses.
+        let may_be_outdated = has_moved || !whole.shared_names().depend_on_dns();
+        if may_be_outdated && fleet.shared_names().depend_on_dns() {
+            return None;
         }
         fleet.unread = self.listed.unread.clone();
         let stages = if share.is_some() {
@@ -157,6 +164,7 @@ impl PlanInputs {
     /// Plans for what is configured, listed and adopted.
     fn add(&self, mut fleet: Fleet, listed: &Arc<Listed>, adopted: &[Adopted]) -> PlanResult {
         let share = self.share.as_deref();
+        fleet = fleet.with_address_sets(self.names.all());
         fleet.unread = listed.unread.clone();
         let problems = add_listed(&mut fleet, &listed.lists, self.detail, share, |name| {
             self.names.both(name)
@@ -186,7 +194,9 @@ impl PlanInputs {
         mut adopted: Vec<Adopted>,
     ) -> anyhow::Result<Vec<Stage>> {
         let share = self.share.clone().context("no monitors share the fleet")?;
-        let fleet = whole.take_part(share, &mut adopted);
+        let fleet = whole
+            .take_part(share, &mut adopted)
+            .with_address_sets(self.names.all());
         Ok(plan(&self.current, fleet, &adopted, self.capacity)?)
     }
 }

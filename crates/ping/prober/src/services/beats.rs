@@ -16,7 +16,7 @@ use probe_common::{
     wire::Message,
 };
 
-use super::Services;
+use super::{Services, sources::Attribution};
 use crate::warnings::BeatWarning;
 
 /// How many interfaces are remembered by which beats have arrived: containers add and remove them often.
@@ -33,7 +33,13 @@ impl Services {
         sessions: &Sessions,
     ) -> (BeatFate, Option<Message>) {
         let source = arrival.source.ip().to_canonical();
-        let number = self.find(beat, source, arrival.at, rows, sessions);
+        let number = match self.attribute(beat, arrival, rows, sessions) {
+            Some(Attribution::Service(number)) => Some(number),
+            Some(Attribution::Nobody(fate)) => {
+                return (fate, self.answer(beat.message(), fate, None));
+            }
+            None => self.find(beat, source, arrival.at, rows, sessions),
+        };
         if let Some(service) = number
             && self.get(service).is_some_and(|known| !known.admits(source))
             && !sessions.relays.contain(source)
@@ -124,7 +130,10 @@ impl Services {
                 return known.announce(message, row, arrival.at);
             }
         }
-        if self.names.contains_key(&beat.identity()) {
+        if self
+            .get(number)
+            .is_some_and(|known| known.name == beat.identity())
+        {
             self.drop_alias(number, rows, sessions);
         } else if row.identity() != beat.identity() {
             self.set_alias(number, beat.identity(), rows, sessions);
@@ -201,7 +210,14 @@ impl Services {
             let is_meant = is_free && target.is_none_or(|target| target == known.target);
             is_meant.then_some((!is_known, known.name, number))
         };
-        let (.., number) = self.at(source, service).filter_map(rank).min()?;
+        // A name with many addresses must not take the beats of a host that is listed at one.
+        let is_listed = self.at(source, service).next().is_some();
+        let by_dns = self.sources.at(source, service).filter(|_| !is_listed);
+        let (.., number) = self
+            .at(source, service)
+            .chain(by_dns)
+            .filter_map(rank)
+            .min()?;
         Some(number)
     }
 

@@ -29,7 +29,7 @@ impl Services {
         let row = sessions.row(rows, number);
         let newest = row.newest_beat();
         (known.memory.epoch != 0).then(|| HeardBeat {
-            identity: known.name,
+            identity: known.cluster_identity(),
             seq: newest.seq,
             epoch: known.memory.epoch,
             boot: row.boot(),
@@ -49,7 +49,7 @@ impl Services {
         sessions: &Sessions,
         now: Moment,
     ) -> Option<HeardBeat> {
-        let number = *self.names.get(&told.identity)?;
+        let number = self.find_for_peer(told.identity)?;
         let own = self.newest_beat(number, rows, sessions, now);
         if own.is_some_and(|own| own.has_failed) == told.has_failed {
             return None;
@@ -84,7 +84,7 @@ impl Services {
         let row = sessions.row(rows, number);
         let senders = known.senders(row);
         senders.remember(told.boot, sender_time(told.time));
-        let [host, service] = told.identity;
+        let [host, service] = known.name;
         let beat = Message {
             boot: told.boot,
             session: told.session,

@@ -2,7 +2,7 @@
 
 use std::{net::IpAddr, sync::Arc};
 
-use heartprobe_fleet::{BeatsFrom, Service};
+use heartprobe_fleet::{BeatSources, BeatsFrom, Claim, Service};
 use heartprobe_rows::engine::Arrival;
 use heartprobe_time::{Moment, nanos};
 use heartprobe_verdicts::{
@@ -24,6 +24,7 @@ pub(crate) struct ServiceSession {
     pub(crate) target: TargetIndex,
     pub(crate) policy: SessionPolicy,
     pub(crate) beats_from: BeatsFrom,
+    pub(super) sources: BeatSources,
     /// Since when it is configured.
     pub(crate) begun: Moment,
     /// When a reload last made its policy stricter.
@@ -80,6 +81,7 @@ impl ServiceSession {
             target: service.target,
             policy: service.policy,
             beats_from: BeatsFrom::default(),
+            sources: BeatSources::default(),
             begun: now,
             stricter_since: now,
             hidden: Moment(0),
@@ -126,7 +128,49 @@ impl ServiceSession {
 
     /// Returns whether the service's own sender may have this address.
     pub(super) fn admits(&self, source: IpAddr) -> bool {
-        self.beats_from == BeatsFrom::Any || self.address.is_some_and(|(ip, _)| ip == source)
+        self.beats_from == BeatsFrom::Any || self.has_address(source)
+    }
+
+    /// Returns whether the service's host has this address.
+    pub(super) fn has_address(&self, source: IpAddr) -> bool {
+        self.address.is_some_and(|(ip, _)| ip == source)
+            || self
+                .sources
+                .addresses
+                .as_ref()
+                .is_some_and(|all| all.contains(&source))
+    }
+
+    /// Returns whether the last beat at a socket came from an address of the service's host.
+    pub(super) fn sends_from_own_address(&self) -> bool {
+        self.arrival
+            .is_some_and(|last| self.has_address(last.source.ip().to_canonical()))
+    }
+
+    /// Returns the service's claim, if its host has a namesake.
+    pub(super) fn claim(&self) -> Option<Claim> {
+        self.sources.namesake.map(|(claim, _)| claim)
+    }
+
+    /// Returns whether a namesake of its host has the same service.
+    pub(super) fn is_contested(&self) -> bool {
+        matches!(self.claim(), Some(Claim::First | Claim::Later))
+    }
+
+    /// Returns whether silence proves nothing, because the beats may count for a namesake. That
+    /// happens if one host is listed at two of its addresses.
+    pub(crate) fn may_be_misattributed(&self) -> bool {
+        let is_required =
+            self.beats_from == BeatsFrom::Target && self.claim() == Some(Claim::First);
+        self.is_contested() && !is_required && (self.memory.epoch == 0 || self.address.is_none())
+    }
+
+    /// Returns the identity by which monitors tell each other of its beats.
+    pub(super) fn cluster_identity(&self) -> [u64; 2] {
+        match self.sources.namesake {
+            Some((_, key)) if self.is_contested() => [key, self.name[1]],
+            _ => self.name,
+        }
     }
 
     /// Returns whether no beat can count, because the name of the host is not resolved.

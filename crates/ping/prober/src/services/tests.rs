@@ -1,4 +1,5 @@
 mod heard;
+mod namesakes;
 mod parents;
 mod recordings;
 mod reloads;

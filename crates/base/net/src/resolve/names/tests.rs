@@ -240,3 +240,23 @@ fn name_is_resolved_no_more_often_than_its_fastest_target_is_pinged() {
     names.set([("db", MINUTE / 6)], start);
     assert_eq!(names.next_due(), Some(start + MINUTE / 6));
 }
+
+#[test]
+fn all_addresses_follow_the_answers_of_their_family() {
+    let mut names = names(&["db"], Instant::now());
+    let [a, b, c, d] = ["192.0.2.1", "192.0.2.2", "2001:db8::1", "2001:db8::2"];
+    for (answer, is_new, all) in [
+        (&[a, c][..], true, &[a, c][..]),
+        (&[a, b, c, d], true, &[a, b, c, d]),
+        (&[b, a, d, c], false, &[a, b, c, d]),
+        (&[a], true, &[a, c, d]),
+    ] {
+        let answer = ResolvedName {
+            addresses: ips(answer),
+            ..found(a, MINUTE)
+        };
+        look_up(&mut names, Ok(answer));
+        assert_eq!(names.take_new_sets(), is_new);
+        assert_eq!(*names.addresses().all()["db"], ips(all));
+    }
+}

@@ -1,0 +1,141 @@
+//! Hosts that share a name. The service `FIRST` is at the address 0, and `OTHER` at 1.
+
+use heartprobe_fleet::{Class, ExpectedService, Group, Origin};
+
+use super::*;
+
+const NAT: u8 = 99;
+
+/// Returns a fleet in which each group lists an `sql` with one of these services.
+fn fleet(services: &[&str]) -> Fleet {
+    let mut fleet = Fleet::default();
+    for (number, &name) in (0_u8..).zip(services) {
+        let policy = service(0, NAMES[0]).policy;
+        fleet.groups.push(Group::named(&number.to_string()));
+        fleet.classes.push(Class {
+            group: number.into(),
+            services: [ExpectedService {
+                name: name.into(),
+                policy,
+            }]
+            .into(),
+            ..Class::default()
+        });
+        fleet.targets.push(Some(Target {
+            name: Name::Given("sql".into()),
+            address: Some(([192, 0, 2, number], 4862).into()),
+            class: ClassIndex(number.into()),
+            origin: Origin::Listed,
+            ..Target::default()
+        }));
+    }
+    fleet.succeed(&Fleet::default(), &[])
+}
+
+fn list(world: &mut BeatWorld, services: &[&str]) {
+    let fleet = fleet(services);
+    world.services.sources.shared_names = fleet.shared_names().clone();
+    for number in [FIRST, OTHER] {
+        let service = fleet.service(number);
+        world.set(number.0, service);
+        let sources = service
+            .map(|service| fleet.beat_sources(service))
+            .unwrap_or_default();
+        world
+            .services
+            .set_sources(number, sources, &world.rows, &world.sessions);
+    }
+}
+
+fn listed(services: &[&str]) -> BeatWorld {
+    let mut world = BeatWorld::empty();
+    list(&mut world, services);
+    world
+}
+
+fn sent(machine: u32, second: u32) -> Message {
+    Message {
+        boot: machine,
+        ..beat(["sql", "db"].map(identity), machine, second, second.into())
+    }
+}
+
+fn newest(world: &BeatWorld) -> [u32; 2] {
+    [0, 1].map(|number| world.row(number).newest_beat().seq)
+}
+
+#[test]
+fn unlisted_source_counts_for_the_first_host_until_that_is_heard() {
+    let mut world = listed(&["db", "db"]);
+    for second in 1..30 {
+        assert_eq!(world.receive(sent(8, second), NAT), BeatFate::Ok);
+    }
+    assert_eq!(world.receive(sent(9, 30), 0), BeatFate::Ok);
+    assert_eq!(world.receive(sent(8, 900), NAT), BeatFate::Rival);
+    assert_eq!(newest(&world), [30, 0]);
+    assert!(world.sessions.is_ambiguous(FIRST, Moment(901 * SECOND)));
+    assert!(!world.sessions.is_ambiguous(FIRST, Moment(9_000 * SECOND)));
+}
+
+#[test]
+fn namesake_without_the_service_keeps_no_host_alive() {
+    let mut world = listed(&["db", "web"]);
+    assert_eq!(world.receive(sent(9, 1), 0), BeatFate::Ok);
+    assert_eq!(world.receive(sent(8, 900), 1), BeatFate::Rival);
+    assert_eq!(world.receive(sent(7, 901), NAT), BeatFate::Ok);
+    assert!(!world.sessions.is_ambiguous(FIRST, Moment(901 * SECOND)));
+}
+
+#[test]
+fn second_address_of_one_host_does_not_kill_its_service() {
+    for epoch in [9, 5] {
+        let mut world = listed(&["db"]);
+        world.receive(sent(9, 1), 1);
+        list(&mut world, &["db", "db"]);
+        world.receive(
+            Message {
+                epoch,
+                ..sent(9, 2)
+            },
+            1,
+        );
+        let doubts =
+            [FIRST, OTHER].map(|one| world.services.get(one).unwrap().may_be_misattributed());
+        assert_eq!(doubts, [true, false]);
+        assert!(world.sessions.save(&world.rows, FIRST).is_none());
+    }
+}
+
+#[test]
+fn name_suffices_again_when_the_namesake_has_left() {
+    let mut world = listed(&["db", "db"]);
+    list(&mut world, &["db"]);
+    assert_eq!(world.receive(sent(9, 1), NAT), BeatFate::Ok);
+    let entry = DirectoryChange::Insert(world.row(0).identity(), world.sessions.row_index(FIRST));
+    assert_eq!(world.services.directory.last(), Some(&entry));
+}
+
+#[test]
+fn beats_of_a_namesake_in_another_shard_are_left_to_that_shard() {
+    let mut world = listed(&["db", "db"]);
+    world.set(OTHER.0, None);
+    assert_eq!(world.receive(sent(8, 1), 1), BeatFate::Ok);
+    assert_eq!(newest(&world), [0, 0]);
+}
+
+#[test]
+fn failure_from_another_monitor_reaches_only_its_own_host() {
+    for (number, expected) in [(FIRST, [1, 0]), (OTHER, [0, 1])] {
+        let [mut one, mut other] = [(); 2].map(|()| listed(&["db", "db"]));
+        one.receive(sent(9, 1).with_details().with_failure(), number.0 as u8);
+        let now = Moment(2 * SECOND);
+        let told = one
+            .services
+            .newest_beat(number, &one.rows, &one.sessions, now)
+            .unwrap();
+        other
+            .services
+            .compare_beat(&told, &other.rows, &other.sessions, now);
+        assert_eq!(newest(&other), expected);
+    }
+}
