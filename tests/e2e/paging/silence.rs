@@ -1,6 +1,7 @@
 //! Somebody is told when the monitor is blind, late, cut off or hung.
 
 mod inventory;
+mod namesakes;
 
 use std::{
     fs,

@@ -81,3 +81,25 @@ fn heartbeats_by_http_reach_every_monitor() {
         });
     }
 }
+
+#[test]
+fn every_address_of_a_name_counts() {
+    require_root!("unshare");
+    let net = Net::new();
+    let dns = Dns::start(&net.monitor);
+    let records = format!("198.19.0.1 {HOST}\n2001:db8:1::1 {HOST}\n");
+    dns.write("hosts", &records);
+    let config = group("target", "1h", HOST).replace("[sql]", "[sql, web, cron]");
+    let daemon = Daemon::run_by(dns.heartprobe(), &net.monitor, &config);
+    let _senders = [
+        Service::of(HOST, "sql").from("2001:db8:1::1"),
+        Service::of("db", "web").from("2001:db8:1::1"),
+        Service::of(HOST, "cron").from("198.19.0.2"),
+    ]
+    .map(|service| service.start(&net.fleet));
+    daemon.until_service(HOST, "sql", State::Up, WITHIN);
+    let scrape = daemon.until_service(HOST, "web", State::Up, WITHIN);
+    assert_ne!(scrape.service_state(HOST, "cron"), Some(State::Up));
+    dns.write("hosts", &format!("{records}198.19.0.2 {HOST}\n"));
+    daemon.until_service(HOST, "cron", State::Up, WITHIN);
+}

@@ -1,0 +1,200 @@
+//! Hosts to which discovery gives the same name.
+
+use std::path::Path;
+
+use heartprobe_tests::service::Service;
+use serde_json::json;
+
+use super::*;
+
+const DEFAULTS: &str =
+    "defaults: {interval: 500ms, timeout: 450ms, late_after: 450ms, session_timeout: 3s}\n";
+
+/// Returns a group that discovers its hosts in `NAME.json`.
+fn group(name: &str, settings: &str) -> String {
+    format!(
+        "- {{name: {name}, file_sd_configs: [{{files: [{name}.json]}}],
+   relabel_configs: [{{source_labels: [__name], target_label: target}}], {settings}}}\n"
+    )
+}
+
+fn list(folder: &Path, group: &str, hosts: &[(&str, &str)]) {
+    let item =
+        |(name, address): &(&str, &str)| json!({"targets": [address], "labels": {"__name": name}});
+    let items: Value = hosts.iter().map(item).collect();
+    fs::write(folder.join(format!("{group}.json")), items.to_string()).unwrap();
+}
+
+fn check_config(folder: &Path, config: &str) -> String {
+    let file = folder.join("checked.yml");
+    fs::write(&file, config).unwrap();
+    let output = heartprobe()
+        .args(["check-config", "--no-dns", "--config.file"])
+        .arg(file)
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+#[track_caller]
+fn until_state(daemon: &Daemon<'_>, host: &str, state: &str) {
+    let target = || daemon.json(&format!("targets/{host}"));
+    assert!(
+        eventually(WITHIN, || target()["state"] == state),
+        "{}\n{}",
+        target(),
+        daemon.log()
+    );
+}
+
+#[test]
+fn gateway_keeps_its_children_window_action_and_urls_when_a_namesake_appears() {
+    require_root!();
+    let (net, files) = (Net::new(), folder());
+    let path = files.path().to_owned();
+    let [first, second, child] = ["198.19.0.9", "198.19.0.2", "198.19.0.3"];
+    let [first_host, _second_host, child_host] =
+        [first, second, child].map(|address| Host::start(&net.fleet, address));
+    let config = format!(
+        "{DEFAULTS}actions:
+- {{name: pager, trigger: incidents, webhook: {{url: 'http://127.0.0.1:9080/'}}}}
+- {{name: cycle, targets: [gw, {child}], states: [dead], at_most: 100%,
+   command: {{start: [sh, -c, 'echo $HEARTPROBE_TARGET >> {}/cycled']}}}}
+groups:
+- {{name: pcs, parents: [net/gw], targets: [{child}]}}\n{}",
+        path.display(),
+        group("net", "")
+    );
+    let ask = |command: &str| {
+        let output = net
+            .monitor
+            .enter(|| heartprobe().args(command.split(' ')).output().unwrap());
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    };
+    list(&path, "net", &[("gw", first)]);
+    let pager = Pager::start(&[&net.monitor]);
+    let daemon = Daemon::run_in(files, &net.monitor, &config);
+    daemon.until_targets(2, "up", WITHIN);
+    ask("maintenance add gw --for 1h --reason reboot");
+    list(&path, "net", &[("gw", first), ("gw", second)]);
+    daemon.until_targets(3, "up", WITHIN);
+    let warning = format!("first listed, gw@{first} in {}/net.json", path.display());
+    daemon.logged_once(&warning);
+    let checked = check_config(&path, &config);
+    assert!(
+        checked.contains(&warning) && !checked.contains("not a target"),
+        "{checked}"
+    );
+
+    drop((first_host, child_host));
+    until_state(&daemon, "net/gw", "dead");
+    until_state(&daemon, &format!("pcs/{child}"), "unknown");
+    assert!(
+        daemon
+            .get("/badge/net/gw.svg")
+            .unwrap()
+            .body
+            .contains("dead, in maintenance")
+    );
+    for url in ["/health/gw", "/health/net/gw"] {
+        assert_eq!(daemon.get(url).unwrap().status, 503);
+    }
+    let events = daemon.json("events?target=gw&state=dead");
+    assert_eq!(events["events"][0]["target"], format!("gw@{first}"));
+    assert_eq!(pager.with("start"), [""; 0]);
+
+    ask("maintenance end gw");
+    pager.until(&["start critical", first]);
+    let cycled = || fs::read_to_string(path.join("cycled")).unwrap_or_default();
+    assert!(
+        eventually(WITHIN, || !cycled().is_empty()),
+        "{}",
+        daemon.log()
+    );
+    assert_eq!(cycled(), format!("gw@{first}\n"));
+}
+
+#[test]
+fn heartbeats_of_staging_do_not_keep_production_alive() {
+    require_root!("unshare");
+    let (net, files) = (Net::new(), folder());
+    let dns = Dns::start(&net.monitor);
+    dns.set("sql-1.staging.example.org", "198.19.0.2");
+    list(files.path(), "prod", &[("sql-1", "198.19.0.1")]);
+    list(
+        files.path(),
+        "staging",
+        &[("sql-1", "sql-1.staging.example.org")],
+    );
+    let groups =
+        group("prod", "services: [sql]") + &group("staging", "services: [sql], pings: off");
+    let config = format!("{PAGER}{DEFAULTS}groups:\n{groups}");
+    assert!(
+        check_config(files.path(), &config)
+            .contains("warning: prod/sql-1 at 198.19.0.1 and staging/sql-1")
+    );
+    let pager = Pager::start(&[&net.monitor]);
+    let host = Host::start(&net.fleet, "198.19.0.1");
+    let daemon = Daemon::run_by_in(dns.heartprobe(), files, &net.monitor, &config);
+    let [prod, staging] = ["198.19.0.1", "198.19.0.2"]
+        .map(|address| Service::of("sql-1", "sql").from(address).start(&net.fleet));
+    daemon.until_targets(2, "up", WITHIN);
+    daemon.until("both services are up", WITHIN, |scrape| {
+        scrape.sum("heartprobe_service_up", &[]) == 2
+    });
+
+    drop((host, prod));
+    pager.until(&["start critical", "prod"]);
+    until_state(&daemon, "prod/sql-1", "dead");
+    until_state(&daemon, "staging/sql-1", "up");
+    assert_eq!(pager.with("staging"), [""; 0]);
+    drop(staging);
+    until_state(&daemon, "staging/sql-1", "dead");
+}
+
+#[test]
+fn undecidable_heartbeats_open_a_ticket_and_kill_no_host() {
+    require_root!();
+    let (net, files) = (Net::new(), folder());
+    // `dual` is one host with two addresses, the hosts `nat` send through a gateway, and `same`
+    // is one host in two groups.
+    list(
+        files.path(),
+        "a",
+        &[
+            ("dual", "198.19.0.1"),
+            ("nat", "198.19.0.3"),
+            ("same", "198.19.0.5"),
+        ],
+    );
+    list(
+        files.path(),
+        "b",
+        &[
+            ("dual", "198.19.0.2"),
+            ("nat", "198.19.0.4"),
+            ("same", "198.19.0.5"),
+        ],
+    );
+    let groups = ["a", "b"]
+        .map(|name| group(name, "services: [sql], probe: icmp"))
+        .concat();
+    let pager = Pager::start(&[&net.monitor]);
+    let daemon = Daemon::run_in(
+        files,
+        &net.monitor,
+        &format!("{PAGER}{DEFAULTS}groups:\n{groups}"),
+    );
+    let _senders = [
+        ("dual", "198.19.0.2"),
+        ("nat", "198.19.0.99"),
+        ("same", "198.19.0.99"),
+    ]
+    .map(|(name, source)| Service::of(name, "sql").from(source).start(&net.fleet));
+    pager.until(&["start warning unwatched=namesakes", "a/dual (and 2 more)"]);
+    let scrape = daemon.until_targets(6, "up", WITHIN);
+    assert_eq!(scrape.changes_to("zombie"), 0);
+    assert_eq!(pager.with("start").len(), 1, "{:#?}", pager.with(""));
+}
