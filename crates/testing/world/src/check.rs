@@ -5,10 +5,14 @@
 //! down and a larger one that may be, and each check takes the one that favours the monitor.
 
 mod alerts;
+mod backoff;
 mod counts;
 mod deadlines;
+mod emergencies;
 mod groups;
 mod pages;
+mod recoveries;
+mod repeats;
 mod restarts;
 mod tests;
 mod truth;
@@ -33,12 +37,15 @@ const MINUTE: Seconds = 60;
 pub enum Promise {
     /// Every lasting outage reaches its owner's pager in time.
     OutagePages,
+    /// Half of a failure domain pages at once, and so does the last host of a group.
+    EmergencyPages,
     /// Nothing is called recovered while it is down.
     TrueRecovery,
     /// No host that was reachable throughout is paged as down.
     NoFalsePage,
     /// Nor is it restarted.
     NoFalseRestart,
+    NoRestartInMaintenance,
     /// One outage starts an action once.
     OneRestart,
     /// A dead host is restarted, unless the limit may prevent that.
@@ -92,6 +99,8 @@ pub fn all(scenario: &Scenario, record: &Record) -> Vec<Violation> {
     let mut found = deadlines::check(&truth, &alerts);
     found.extend(groups::check(&truth, &alerts));
     found.extend(pages::check(&truth, &alerts));
+    found.extend(repeats::check(&truth, &alerts));
+    found.extend(recoveries::check(&truth, &alerts));
     found.extend(counts::check(&truth, &alerts));
     found.extend(restarts::check(&truth, &record.messages));
     for start in unended(&record.messages) {

@@ -5,11 +5,11 @@ use std::net::Ipv4Addr;
 use ipnet::Ipv4Net;
 
 use super::{
-    DELIVERY, DETECTION,
-    truth::{Truth, before},
+    DELIVERY, DETECTION, Promise, Violation,
+    truth::{Facts, Truth, before},
 };
 use crate::{
-    fleet::{self, ALL, SITES, SPARE, Set, filter, with_children, with_label},
+    fleet::{self, ALL, SERVICES, SITES, SPARE, Set, filter, with_children, with_label},
     messages::{Message, Notice},
     scenario::{Fault, Scenario, Seconds},
 };
@@ -72,6 +72,107 @@ impl Alert<'_> {
             "service" => self.notice.summary.contains(service),
             kind => kind == "zombie",
         }
+    }
+
+    /// Returns the hosts that may have its symptom.
+    pub fn may_have_symptom(&self, facts: &Facts) -> Set {
+        match &*self.notice.kind {
+            _ if self.is_about_a_group() => {
+                facts.maybe_unwell() | !facts.listed_everywhere | self.moved(facts)
+            }
+            "down" => facts.maybe_down,
+            _ => facts.maybe_unwell(),
+        }
+    }
+
+    /// Returns the hosts that certainly have its symptom.
+    pub fn have_symptom(&self, facts: &Facts) -> Set {
+        match &*self.notice.kind {
+            "down" => facts.dead,
+            "unwatched" => facts.down & !facts.dead & !facts.restarting,
+            _ => {
+                let services = SERVICES.iter().zip(facts.stopped);
+                let named = services.filter(|(name, _)| self.is_about_service(name));
+                named.fold(0, |all, (_, stopped)| all | stopped)
+            }
+        }
+    }
+
+    /// Returns the hosts that are missing from its group because they are in another.
+    pub fn moved(&self, facts: &Facts) -> Set {
+        if self.notice.scope.contains(SPARE) {
+            !facts.moved
+        } else {
+            facts.moved
+        }
+    }
+
+    /// Returns the hosts that its first message may count.
+    pub fn suspects(&self, truth: &Truth<'_>) -> Set {
+        self.hosts
+            & truth.believed(self.written, self.evidence_window(truth), |own| {
+                self.may_have_symptom(own)
+            })
+    }
+
+    /// Returns the hosts that have shown its symptom for so long that they must have a verdict.
+    pub fn detected(&self, truth: &Truth<'_>, now: Seconds) -> Set {
+        truth.always(before(now, DETECTION), |own| {
+            // A host that is down cannot show that its service has stopped.
+            let hidden = if self.is_about_hosts() {
+                0
+            } else {
+                own.maybe_down
+            };
+            self.have_symptom(own) & own.accountable() & !hidden
+        })
+    }
+
+    /// Returns the hosts that certainly had a page once its first message was written.
+    pub fn announced(&self, truth: &Truth<'_>) -> Set {
+        if !self.is_page() || self.is_about_a_group() {
+            return 0;
+        }
+        let suspects = self.suspects(truth) & !truth.scenario.settings.elastic();
+        if self.suspects(truth).count_ones() <= self.notice.affected {
+            suspects
+        } else {
+            suspects & self.detected(truth, self.written)
+        }
+    }
+
+    /// Returns the announced hosts that cannot have been well for `resolve_after` by `time`.
+    pub fn unresolved(&self, truth: &Truth<'_>, time: Seconds) -> Set {
+        let mut hosts = self.announced(truth);
+        // In each second, the hosts whose verdict is certainly bad.
+        let mut failing = vec![hosts];
+        // A verdict outlasts its outage until the next ping, so a page can follow a recovery.
+        let quiet = truth
+            .scenario
+            .settings
+            .resolve_after
+            .saturating_sub(DETECTION / 2)
+            .max(1);
+        for now in self.written..=time {
+            let (facts, last) = (truth.at(now), failing[failing.len() - 1]);
+            if hosts == 0 || facts.has_amnesia {
+                return 0;
+            }
+            failing.push(
+                last & self.have_symptom(facts) & facts.listed_anywhere | self.detected(truth, now),
+            );
+            hosts &= failing
+                .iter()
+                .rev()
+                .take(quiet as usize)
+                .fold(0, |all, own| all | own);
+            hosts &= !facts.excused & !facts.unrecognised;
+        }
+        hosts
+    }
+
+    pub fn breaks(&self, promise: Promise, at: Seconds, text: &str) -> Violation {
+        promise.broken(at, format!("[{}] {text}", self.starts[0].body.target))
     }
 }
 

@@ -3,10 +3,11 @@
 use super::{
     DELIVERY, DETECTION, MINUTE, Promise, Violation,
     alerts::Alert,
+    backoff, emergencies,
     truth::{Facts, Truth, before},
 };
 use crate::{
-    fleet::{ALL, DATABASES, HOSTS, IN_GROUP, IN_RACK, SERVICES, Set, has, members},
+    fleet::{ALL, DATABASES, HOSTS, SERVICES, SWITCHES, Set, has, members},
     scenario::{Seconds, clock_time},
 };
 
@@ -18,6 +19,7 @@ const INCIDENT_BACKOFF: Seconds = 5 * MINUTE;
 /// A host that returns after this long, or at another address, has as long again to boot.
 const REST: Seconds = 5 * MINUTE;
 /// A host that dies within 12 intervals after a page for half of its scope belongs to that page.
+/// In a cluster, the same holds after the page for a parent.
 const LATECOMER: Seconds = MINUTE;
 
 pub fn check(truth: &Truth<'_>, alerts: &[Alert<'_>]) -> Vec<Violation> {
@@ -31,37 +33,15 @@ pub fn check(truth: &Truth<'_>, alerts: &[Alert<'_>]) -> Vec<Violation> {
             service: Some(own),
         })
     });
-    let lost = lost_domains(truth);
-    hosts
+    let in_backoff = backoff::hosts(truth, alerts);
+    let mut unannounced = vec![0; truth.seconds.len()];
+    let mut found: Vec<_> = hosts
         .chain(services)
         .filter(|own| !has(truth.scenario.settings.elastic(), own.host))
-        .filter_map(|own| own.check(truth, alerts, &lost))
-        .collect()
-}
-
-/// Returns for each second the hosts that page at once: those of a rack or group that has died as a
-/// whole, from full health.
-fn lost_domains(truth: &Truth<'_>) -> Vec<Set> {
-    let mut lost = vec![0; truth.seconds.len()];
-    for &domain in IN_RACK.iter().chain(&*IN_GROUP) {
-        let first = truth
-            .seconds
-            .iter()
-            .position(|own| own.maybe_down & domain != 0);
-        let is_lost = |own: &Facts| {
-            let dead = own.dead & own.known & own.watched & !own.excused & !own.relisted;
-            domain & dead & !own.moved & !truth.scenario.settings.elastic() == domain
-        };
-        let seconds = truth
-            .seconds
-            .iter()
-            .zip(&mut lost)
-            .skip(first.unwrap_or(usize::MAX));
-        for (_, lost) in seconds.take_while(|(facts, _)| is_lost(facts)) {
-            *lost |= domain;
-        }
-    }
-    lost
+        .filter_map(|own| own.check(truth, alerts, &in_backoff, &mut unannounced))
+        .collect();
+    found.extend(emergencies::check(truth, &unannounced));
+    found
 }
 
 #[derive(Clone, Copy)]
@@ -103,7 +83,14 @@ impl Subject {
         )
     }
 
-    fn check(self, truth: &Truth<'_>, alerts: &[Alert<'_>], lost: &[Set]) -> Option<Violation> {
+    /// Also adds the host to `unannounced`, in each second in which it waits for a page.
+    fn check(
+        self,
+        truth: &Truth<'_>,
+        alerts: &[Alert<'_>],
+        in_backoff: &[Set],
+        unannounced: &mut [Set],
+    ) -> Option<Violation> {
         let settings = truth.scenario.settings;
         let mut downtime = Downtime::default();
         let (mut unlisted, mut booted) = (0, 0);
@@ -155,15 +142,20 @@ impl Subject {
                 continue;
             }
             (downtime.total, downtime.idle) = (downtime.total + 1, 0);
-            let wait = settings.incident_after.unwrap_or(0).max(downtime.allowance);
-            let is_due = has(lost[now as usize], self.host)
-                || downtime.total > wait + self.backoff(alerts, now);
-            let is_paged = || {
-                alerts
+            let is_unannounced = downtime.total > downtime.allowance
+                && now > booted
+                && !alerts
                     .iter()
-                    .any(|alert| self.is_in(alert, truth, began, now))
+                    .any(|alert| self.is_in(alert, truth, began, now));
+            unannounced[now as usize] |=
+                Set::from(is_unannounced && self.service.is_none()) << self.host;
+            let backoff = if has(in_backoff[now as usize], self.host) {
+                INCIDENT_BACKOFF
+            } else {
+                0
             };
-            downtime.overdue = if is_due && now > booted && !is_paged() {
+            let is_due = downtime.total > settings.incident_after.unwrap_or(0) + backoff;
+            downtime.overdue = if is_unannounced && is_due {
                 downtime.overdue + 1
             } else {
                 0
@@ -181,20 +173,6 @@ impl Subject {
         None
     }
 
-    /// Returns the further wait after three pages for the host's group within 30 minutes.
-    fn backoff(self, alerts: &[Alert<'_>], now: Seconds) -> Seconds {
-        let group = crate::fleet::widen(1 << self.host, &*IN_GROUP);
-        let pages = alerts
-            .iter()
-            .filter(|alert| alert.is_page() && alert.hosts & group != 0);
-        let recent = pages.filter(|alert| before(now, 30 * MINUTE).contains(&alert.written));
-        if recent.count() >= 3 {
-            INCIDENT_BACKOFF
-        } else {
-            0
-        }
-    }
-
     fn is_in(self, alert: &Alert<'_>, truth: &Truth<'_>, began: Seconds, now: Seconds) -> bool {
         let has_owner = !truth.scenario.settings.owners || alert.notice.labels.contains_key("team");
         let has_symptom = || match self.service {
@@ -206,7 +184,10 @@ impl Subject {
             }
             None => alert.is_about_hosts(),
         };
-        let latecomer = if alert.scope.count_ones() > 1 {
+        let notice = alert.notice;
+        let is_half = notice.rule.starts_with("half") || 2 * notice.affected >= notice.total;
+        let is_of_parent = truth.scenario.settings.monitors > 1 && alert.scope & *SWITCHES != 0;
+        let latecomer = if alert.scope.count_ones() > 1 && (is_half || is_of_parent) {
             LATECOMER
         } else {
             0

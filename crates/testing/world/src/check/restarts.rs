@@ -5,9 +5,9 @@ use super::{
     truth::{Facts, Truth, before},
 };
 use crate::{
-    fleet::{ALL, HOSTS, IN_GROUP, SWITCHES, Set, members, widen, with_children, with_label},
+    fleet::{HOSTS, IN_GROUP, Set, members, with_label},
     messages::Message,
-    scenario::{Fault, Seconds},
+    scenario::Seconds,
 };
 
 /// A host that was unlisted for longer is a new one when it returns.
@@ -17,7 +17,14 @@ const REST: Seconds = 5 * MINUTE;
 const AT_MOST_PERCENT: u32 = 30;
 
 pub fn check(truth: &Truth<'_>, messages: &[Message]) -> Vec<Violation> {
-    let mut found = Vec::from_iter(check_coverage(truth, messages));
+    let mut found = Vec::new();
+    for &group in &*IN_GROUP {
+        let orders = messages.iter().filter(|own| own.body.incident.is_none());
+        let orders = orders.map(|own| (with_label("target", &own.body.target), own));
+        let orders: Vec<_> = orders.filter(|(host, _)| host & group != 0).collect();
+        found.extend(check_limit(truth, group, &orders));
+        found.extend(check_coverage(truth, group, &orders));
+    }
     let mut restarts: Vec<(Set, Seconds)> = Vec::new();
     for order in messages.iter().filter(|own| own.body.incident.is_none()) {
         let (name, now) = (&order.body.target, order.received);
@@ -45,6 +52,12 @@ pub fn check(truth: &Truth<'_>, messages: &[Message]) -> Vec<Violation> {
         if truth.ever(before(now, DETECTION), |own| own.maybe_dead) & host == 0 {
             report(Promise::NoFalseRestart, "is restarted, but was reachable");
         }
+        if truth.at(now).in_maintenance & host != 0 {
+            report(
+                Promise::NoRestartInMaintenance,
+                "is restarted during its maintenance",
+            );
+        }
         if is_same_outage && last.is_some_and(|last| !may_repeat(truth, host, last, now)) {
             report(Promise::OneRestart, "is restarted again in the same outage");
         }
@@ -58,72 +71,86 @@ fn may_repeat(truth: &Truth<'_>, host: Set, last: Seconds, now: Seconds) -> bool
         .during(last..=now)
         .filter(|own| own.listed_everywhere & host == 0);
     let is_forgotten = |own: &Facts| own.has_amnesia || own.unrecognised & host != 0;
+    // A host that was once taken for another has two records, and may return to the older one.
+    let has_two_records = truth.ever(0..=last, |own| own.unrecognised) & host != 0;
     // An attempt in flight is repeated after a kill, and by a new leader.
     !truth.is_calm(last..=last + 1)
         || truth.during(last..=now).any(is_forgotten)
-        // A host that was once taken for another has two records, and may return to the older one.
-|| truth.ever(0..=last, |own| own.unrecognised) & truth.ever(last..=now, |own| own.relisted) & host != 0
-|| unlisted.count() as Seconds + DETECTION >= REST
+        || has_two_records && truth.ever(last..=now, |own| own.relisted) & host != 0
+        || unlisted.count() as Seconds + DETECTION >= REST
 }
 
-/// Compares in each second the hosts that the action holds with those that are dead.
-fn check_coverage(truth: &Truth<'_>, messages: &[Message]) -> Option<Violation> {
-    let mut orders = messages
-        .iter()
-        .filter(|own| own.body.incident.is_none())
-        .peekable();
-    let regrouped = [
-        Fault::MoveToGroup,
-        Fault::RenameGroup,
-        Fault::Rename,
-        Fault::Unlist,
-    ];
-    let regrouped = regrouped
-        .iter()
-        .fold(0, |all, &own| all | truth.scenario.hosts_with(own));
-    let steady = ALL & !widen(regrouped, &*IN_GROUP);
-    let (mut held, mut ever_down) = (0, 0);
-    // By monitor, the hosts that it restarted while the others may not have heard of it.
-    let (mut unshared, mut sender) = ([0; 5], 0);
-    for (now, facts) in (0..)
-        .zip(&truth.seconds)
-        .take_while(|(_, own)| !own.has_amnesia)
-    {
-        while let Some(order) = orders.next_if(|own| own.received <= now) {
-            let host = with_label("target", &order.body.target);
-            unshared = unshared.map(|own: Set| own & !host);
-            if order.is_start() {
-                if truth.is_calm(before(now, DELIVERY)) {
-                    unshared = [0; 5];
-                }
-                sender = order.monitor;
-                unshared[sender] |= if facts.has_sound_majority { 0 } else { host };
-            }
+/// Returns on how many of these hosts a rule may act: at least one, but never the last.
+fn limit(group: Set) -> u32 {
+    let size = group.count_ones();
+    (size * AT_MOST_PERCENT / 100)
+        .max(1)
+        .min(size.saturating_sub(1))
+}
+
+/// No start takes a group beyond `at_most`. Each of the `orders` comes with its host.
+fn check_limit(truth: &Truth<'_>, group: Set, orders: &[(Set, &Message)]) -> Option<Violation> {
+    let mut held: Vec<(Set, &Message)> = Vec::new();
+    // Commands run side by side, so a start can overtake the end that has made room for it.
+    for second in orders.chunk_by(|one, other| one.1.received == other.1.received) {
+        for &(host, order) in second {
+            held.retain(|own| own.0 != host);
+            held.extend(order.is_start().then_some((host, order)));
+        }
+        let Some(&(host, order)) = second.iter().rfind(|(_, own)| own.is_start()) else {
+            continue;
+        };
+        let now = order.received;
+        let moved = truth.ever(before(now, DETECTION), |own| own.moved);
+        let counted = held.iter().filter(|(host, start)| {
+            // The others may not have heard of a restart by a monitor without a majority.
+            let is_shared = start.monitor == order.monitor
+                || truth.at(start.received).has_sound_majority
+                || (start.received..=now).any(|time| truth.is_calm(before(time, DELIVERY)));
+            is_shared
+                && host & moved == 0
+                && !truth
+                    .during(start.received..=now)
+                    .any(|own| own.has_amnesia)
+        });
+        if host & moved == 0 && counted.count() as u32 > limit(group) {
+            let text = format!("more than {} hosts of a group are restarted", limit(group));
+            return Some(Promise::RestartLimit.broken(now, text));
+        }
+    }
+    None
+}
+
+/// A dead host is restarted while `at_most` leaves a place for it.
+fn check_coverage(truth: &Truth<'_>, group: Set, orders: &[(Set, &Message)]) -> Option<Violation> {
+    let mut orders = orders.iter().peekable();
+    let (mut held, mut owed) = (0, Vec::new());
+    for (now, facts) in (0..).zip(&truth.seconds) {
+        while let Some((host, order)) = orders.next_if(|(_, own)| own.received <= now) {
             held = if order.is_start() {
                 held | host
             } else {
                 held & !host
             };
         }
-        ever_down |= facts.maybe_down;
-        // A rule waits for fresh pings after any gap, and a host behind a dead switch is not dead.
-        let owed = truth.always(before(now, 2 * DETECTION + DELIVERY), |own| {
-            let hidden = with_children(own.maybe_down & *SWITCHES) & !*SWITCHES;
-            own.dead & own.watched & own.listed_everywhere & !own.excused & !own.relisted & !hidden
-        });
-        let unknown = unshared.iter().fold(0, |all, own| all | own) & !unshared[sender];
-        for group in IN_GROUP.iter().filter(|&group| group & steady != 0) {
-            let limit = (group.count_ones() * AT_MOST_PERCENT / 100).max(1);
-            if (held & !unknown & group).count_ones() > limit {
-                let text = format!("more than {limit} hosts of a group are restarted");
-                return Some(Promise::RestartLimit.broken(now, text));
-            }
-            if let Some(host) = members(owed & group & !held).next()
-                && (ever_down & group).count_ones() <= limit
-            {
-                let text = format!("{} is dead, and is not restarted", HOSTS[host].name);
-                return Some(Promise::DeathRestarts.broken(now, text));
-            }
+        let listed = group & facts.listed_everywhere & !facts.moved;
+        let dead =
+            facts.dead & facts.watched & !facts.excused & !facts.relisted & !facts.maybe_hidden();
+        // A host that is up, and is held only because it flaps, gives way to a dead one.
+        let taken = held
+            & truth.ever(before(now, DETECTION), |own| {
+                own.maybe_unwell() | !own.listed_everywhere
+            });
+        let has_place = taken.count_ones() < limit(listed);
+        owed.push(if has_place { listed & dead & !held } else { 0 });
+        // A rule waits for fresh pings after any gap, and after the recovery of another host.
+        let recent = owed
+            .iter()
+            .rev()
+            .take((2 * DETECTION + DELIVERY + 1) as usize);
+        if let Some(host) = members(recent.fold(group, |all, own| all & own)).next() {
+            let text = format!("{} is dead, and is not restarted", HOSTS[host].name);
+            return Some(Promise::DeathRestarts.broken(now, text));
         }
     }
     None

@@ -1,7 +1,7 @@
 //! The checker must notice each kind of wrong message.
 
 use super::{Promise, all};
-use crate::{messages::Message, play::play};
+use crate::{messages::Message, play::play, scenario::Scenario};
 
 #[test]
 fn checker_notices_each_broken_promise() {
@@ -70,4 +70,97 @@ fn checker_notices_each_broken_promise() {
     for (messages, promise) in cases {
         assert_eq!(broken(messages).first(), Some(&promise), "{messages:#?}");
     }
+}
+
+/// Plays one timeline, and judges its messages as if another had happened.
+#[track_caller]
+fn assert_breaks(played: &str, judged: &str, promises: &[Promise]) {
+    let [played, judged] = [played, judged].map(|text| text.parse::<Scenario>().unwrap());
+    let mut record = play(&played);
+    record.length = record.length.max(judged.healed());
+    let found = all(&judged, &record);
+    for &promise in promises {
+        assert!(
+            found.iter().any(|own| own.promise == promise),
+            "no {promise:?} in {found:#?}"
+        );
+    }
+}
+
+/// A timeline without faults, and so without messages.
+const CALM: &str = "seed=0";
+const ONE_DEATH: &str = "resolve_after=00:30\n00:40 power-off db-1 for=00:40";
+
+#[test]
+fn relapse_must_neither_resolve_nor_page() {
+    let faults = "00:40 power-off rack=r1 for=00:30 times=2 gap=00:40";
+    assert_breaks(
+        &format!("resolve_after=00:10\n{faults}"),
+        &format!("resolve_after=05:00\n{faults}"),
+        &[Promise::TrueRecovery, Promise::FewPages],
+    );
+}
+
+#[test]
+fn half_of_a_group_must_page_even_if_it_dies_in_steps() {
+    let judged = include_str!("../../timelines/alone/half-in-steps.txt");
+    assert_breaks(CALM, judged, &[Promise::EmergencyPages]);
+}
+
+#[test]
+fn backoff_must_end_after_ten_quiet_minutes() {
+    let judged = include_str!("../../timelines/alone/backoff-ends.txt");
+    let (three_deaths, _) = judged.split_once("12:45").unwrap();
+    assert_breaks(three_deaths, judged, &[Promise::OutagePages]);
+}
+
+#[test]
+fn maintenance_must_hold_after_a_kill() {
+    let judged = format!("{ONE_DEATH}\n00:20 maintenance db-1 for=02:00\n00:25 kill for=00:01");
+    assert_breaks(
+        ONE_DEATH,
+        &judged,
+        &[Promise::NoRestartInMaintenance, Promise::NoFalsePage],
+    );
+}
+
+#[test]
+fn blip_does_not_excuse_a_missing_restart() {
+    let judged = include_str!("../../timelines/cluster/blip.txt");
+    assert_breaks(CALM, judged, &[Promise::DeathRestarts]);
+}
+
+#[test]
+fn page_of_a_host_does_not_excuse_the_recovery_of_its_service() {
+    let played = "resolve_after=00:30
+        00:40 stop-postgres db-1 for=00:30
+        01:18 power-off db-1 for=01:00";
+    let judged = played.replace("for=00:30", "for=01:30");
+    assert_breaks(played, &judged, &[Promise::TrueRecovery]);
+}
+
+#[test]
+fn one_signed_reply_must_prevent_page_and_restart() {
+    let judged = "monitors=3\n00:40 blackhole db-1 on=1,2 for=00:40";
+    assert_breaks(
+        ONE_DEATH,
+        judged,
+        &[Promise::NoFalsePage, Promise::NoFalseRestart],
+    );
+}
+
+#[test]
+fn reused_address_must_not_end_an_outage() {
+    let judged = format!("{ONE_DEATH}\n01:20 reuse-address db-1 for=02:00");
+    assert_breaks(ONE_DEATH, &judged, &[Promise::TrueRecovery]);
+}
+
+#[test]
+fn elastic_group_must_page_only_below_min_up() {
+    let [enough, short] = [11, 12].map(|hosts| {
+        format!("min_up=db:{hosts} resolve_after=00:30\n00:40 power-off db-1 for=01:00")
+    });
+    assert_breaks(&enough, &short, &[Promise::OutagePages]);
+    assert_breaks(&short, &enough, &[Promise::NoFalsePage]);
+    assert_breaks(ONE_DEATH, &enough, &[Promise::NoFalsePage]);
 }

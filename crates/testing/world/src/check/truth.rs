@@ -4,13 +4,17 @@ use std::ops::RangeInclusive;
 
 use super::{DETECTION, MINUTE, votes::Votes};
 use crate::{
-    fleet::{ALL, Addresses, DATABASES, SERVICES, Set, filter, heirs, members, with_children},
+    fleet::{
+        ALL, Addresses, DATABASES, SERVICES, SWITCHES, Set, filter, heirs, members, with_children,
+    },
     scenario::{Fault, Scenario, Seconds},
     state::{Lists, MonitorState, State, events_of},
 };
 
 /// How long a monitor takes to start, or to rejoin its cluster.
 const REJOIN: Seconds = 10;
+/// How long a maintenance window takes to reach the disk and the other monitors.
+const SPREAD: Seconds = 2;
 /// The longest pause between two attempts to deliver a message.
 const MAX_BACKOFF: Seconds = 5 * MINUTE;
 
@@ -52,6 +56,7 @@ pub struct Facts {
     pub known: Set,
     /// The hosts in maintenance, or behind a switch that is both in maintenance and silent.
     pub excused: Set,
+    /// The hosts whose window every monitor must know, and must apply to them.
     pub in_maintenance: Set,
     pub has_sound_majority: bool,
     /// Whether any monitor has a fault, apart from its lists.
@@ -61,6 +66,16 @@ pub struct Facts {
 }
 
 impl Facts {
+    /// Returns the hosts whose failure the monitors must notice, and must report.
+    pub const fn accountable(&self) -> Set {
+        self.watched & self.known & !self.excused & !self.relisted
+    }
+
+    /// Returns the hosts whose switch may be dead, so that they get no verdict of their own.
+    pub fn maybe_hidden(&self) -> Set {
+        with_children(self.maybe_down & *SWITCHES) & !*SWITCHES
+    }
+
     /// Returns the hosts that may have any symptom.
     pub fn maybe_unwell(&self) -> Set {
         self.stopped.iter().fold(
@@ -128,7 +143,40 @@ impl<'a> Truth<'a> {
             }
             truth.seconds[now as usize].known = known;
         }
+        for event in scenario
+            .events
+            .iter()
+            .filter(|own| own.fault == Fault::Maintenance)
+        {
+            for number in 0..event.times {
+                let start = event.start + number * (event.length + event.gap);
+                truth.add_window(event.hosts, start..=start + event.length - 1, &states);
+            }
+        }
         truth
+    }
+
+    /// A window can get lost with its monitor, and it selects hosts by the names that they had.
+    fn add_window(&mut self, mut hosts: Set, period: RangeInclusive<Seconds>, states: &[State]) {
+        let (start, end) = period.into_inner();
+        let monitors = &states[start as usize].monitors;
+        let Some(asked) = monitors.iter().position(MonitorState::is_running) else {
+            return;
+        };
+        let spreads = |now| is_sound(self.scenario, now, asked) && self.at(now).has_sound_majority;
+        if !(start..=start + SPREAD).all(spreads) {
+            return;
+        }
+        let renamed = monitors[asked].lists.unwrap_or_default().renamed;
+        for now in (start + SPREAD) as usize..=end as usize {
+            if self.seconds[now].has_amnesia {
+                return;
+            }
+            for lists in states[now].monitors.iter().filter_map(|own| own.lists) {
+                hosts &= !(lists.renamed ^ renamed);
+            }
+            self.seconds[now].in_maintenance |= hosts;
+        }
     }
 
     pub fn at(&self, time: Seconds) -> &Facts {
@@ -207,6 +255,10 @@ fn facts(scenario: &Scenario, now: Seconds, recent: &[State]) -> Facts {
     let listed_everywhere = listed_anywhere & !disagreed;
     let votes = Votes::count(settings, recent, sound, listed_everywhere);
 
+    // A monitor takes a moment to read a changed list.
+    let unread = recent[recent.len().saturating_sub(2)]
+        .addresses
+        .differences(state.addresses);
     // Another host's replies count, unless they carry a name that is listed at that address.
     let misaddressed = cached | any(&|own| state.misaddressed(own));
     let replaced_by = |hosts: Set| {
@@ -216,8 +268,9 @@ fn facts(scenario: &Scenario, now: Seconds, recent: &[State]) -> Facts {
     };
     let masked = replaced_by(misaddressed | misnamed | unresolved | !listed_everywhere)
         | replaced_by(ALL) & any(&|own| own.groups.by_tcp)
-        | misaddressed & heirs(scenario.hosts_with(Fault::ReuseAddress));
+        | (misaddressed | unread) & heirs(scenario.hosts_with(Fault::ReuseAddress));
     let silent = (state.silent | all(&|own| own.blackholed)) & !masked;
+    let undecided = unrouted | votes.maybe_undecided;
     let maybe_dead = if has_uplinks {
         state.silent | cached | votes.maybe_dead
     } else {
@@ -225,13 +278,13 @@ fn facts(scenario: &Scenario, now: Seconds, recent: &[State]) -> Facts {
     };
     Facts {
         down: silent | all(&MonitorState::cut_off) & !masked,
-        dead: silent & !state.restarting & !unrouted & !unresolved,
+        dead: silent & !state.restarting & !undecided & !unresolved,
         restarting: state.restarting,
         maybe_down: maybe_dead | votes.maybe_down | votes.maybe_unknown,
         maybe_dead,
         unrouted: all(&|own| own.unrouted),
         maybe_unwatched: if has_sound_majority {
-            unresolved | votes.maybe_unknown | unrouted & maybe_dead | disagreed & !watched
+            unresolved | votes.maybe_unknown | undecided & maybe_dead | disagreed & !watched
         } else {
             ALL
         },
@@ -243,7 +296,6 @@ fn facts(scenario: &Scenario, now: Seconds, recent: &[State]) -> Facts {
         listed_anywhere,
         listed_everywhere,
         moved: any(&|own| lists(own).moved),
-        in_maintenance: state.in_maintenance,
         excused: state.in_maintenance
             | with_children(state.in_maintenance & (state.silent | votes.maybe_down)),
         has_sound_majority,

@@ -1,7 +1,7 @@
 //! What the votes of `docs/cluster.md` allow when only some monitors reach a live host.
 
 use crate::{
-    fleet::{DATABASES, Set, filter, has},
+    fleet::{DATABASES, SWITCHES, Set, filter, has, with_children},
     scenario::Settings,
     state::State,
 };
@@ -9,7 +9,7 @@ use crate::{
 /// A monitor changes its vote at the first reply, which comes within one interval.
 const REVOTE: usize = 7;
 
-/// The live hosts that some monitor does not reach, by what the cluster may make of that.
+/// The hosts that some monitor does not reach, by what the cluster may make of that.
 pub struct Votes {
     pub disputed: Set,
     /// No observer may reach them.
@@ -18,6 +18,8 @@ pub struct Votes {
     pub maybe_down: Set,
     /// Most observers may miss them, while none gets any reply.
     pub maybe_dead: Set,
+    /// So many observers may miss their live switch that no majority can call them dead.
+    pub maybe_undecided: Set,
 }
 
 impl Votes {
@@ -49,7 +51,12 @@ impl Votes {
             .iter()
             .fold(*DATABASES, |all, own| all & !own.groups.by_tcp);
         let missed_by_all = filter(disputed, |host| count(&|own| !has(missed[own], host)) == 0);
+        let doubted = filter(
+            disputed & *SWITCHES & !missed_by_all & !state.silent,
+            |host| 2 * count(&|own| !has(sound, own) || has(missed[own], host)) >= observers,
+        );
         Self {
+            maybe_undecided: with_children(doubted) & !doubted,
             disputed,
             maybe_unknown: unanswered & !missed_by_all,
             maybe_down: outvoted & (unanswered | !signed),

@@ -1,0 +1,81 @@
+//! Rule 2: three pages for a group within 30 minutes start its backoff, which ends when none of its
+//! hosts has died for ten minutes.
+
+use super::{
+    DETECTION, MINUTE,
+    alerts::Alert,
+    truth::{Facts, Truth},
+};
+use crate::{
+    fleet::{IN_GROUP, Set},
+    scenario::{Fault, Seconds},
+};
+
+const PAGES: usize = 3;
+const PAGES_WITHIN: Seconds = 30 * MINUTE;
+const QUIET: Seconds = 10 * MINUTE;
+
+/// Returns for each second the hosts that may be in a backoff.
+pub fn hosts(truth: &Truth<'_>, alerts: &[Alert<'_>]) -> Vec<Set> {
+    let mut waiting = vec![0; truth.seconds.len()];
+    let spare = truth.scenario.hosts_with(Fault::MoveToGroup);
+    // Pages for unwatched hosts have a backoff of their own.
+    for is_unwatched in [false, true] {
+        let pages = alerts
+            .iter()
+            .filter(|own| own.is_page() && (own.notice.kind == "unwatched") == is_unwatched);
+        let mut pages: Vec<_> = pages
+            .map(|own| (own.written, own.suspects(truth)))
+            .collect();
+        pages.sort_unstable();
+        for group in IN_GROUP.into_iter().chain([spare]) {
+            let own = pages.iter().filter(|(_, hosts)| hosts & group != 0);
+            let times: Vec<_> = own.map(|&(time, _)| time).collect();
+            for run in times
+                .windows(PAGES)
+                .filter(|run| run[PAGES - 1] <= run[0] + PAGES_WITHIN)
+            {
+                let start = run[PAGES - 1];
+                for now in start..end(truth, group, start, &times) {
+                    waiting[now as usize] |= if is_unwatched {
+                        group & truth.at(now).maybe_unwatched
+                    } else {
+                        group
+                    };
+                }
+            }
+        }
+    }
+    waiting
+}
+
+/// Returns the latest end of a backoff. A silent host counts as dead from one of the `pages` on.
+fn end(truth: &Truth<'_>, group: Set, start: Seconds, pages: &[Seconds]) -> Seconds {
+    let (mut last_death, length) = (start, truth.seconds.len() as Seconds);
+    let is_over = |&now: &Seconds| {
+        if pages.contains(&now) || deaths(truth.at(now - 1), truth.at(now)) & group != 0 {
+            last_death = now;
+        }
+        now > last_death + DETECTION + QUIET
+    };
+    (start..length).find(is_over).unwrap_or(length)
+}
+
+/// Returns the hosts that have failed between two seconds, or whose failure has begun to show.
+fn deaths(old: &Facts, new: &Facts) -> Set {
+    let symptoms = |own: &Facts| {
+        let shown =
+            own.watched & !own.excused & !own.restarting & !own.relisted & !own.maybe_hidden();
+        [
+            own.maybe_down,
+            own.maybe_unwatched,
+            own.dead,
+            own.maybe_unwell() & shown,
+        ]
+        .into_iter()
+        .chain(own.stopped)
+    };
+    symptoms(old)
+        .zip(symptoms(new))
+        .fold(0, |all, (old, new)| all | new & !old)
+}

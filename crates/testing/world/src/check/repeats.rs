@@ -1,0 +1,146 @@
+//! One outage pages once.
+
+use super::{
+    DELIVERY, DETECTION, Promise, Violation,
+    alerts::Alert,
+    truth::{Facts, Truth, before},
+};
+use crate::fleet::SERVICES;
+
+pub fn check(truth: &Truth<'_>, alerts: &[Alert<'_>]) -> Vec<Violation> {
+    let mut found = Vec::from_iter(check_total(truth, alerts));
+    for (index, alert) in alerts.iter().enumerate().filter(|(_, own)| own.is_page()) {
+        let mut report = |at, text| found.push(alert.breaks(Promise::FewPages, at, text));
+        let earlier: Vec<_> = alerts[..index]
+            .iter()
+            .filter(|own| must_know(truth, own, alert))
+            .collect();
+        if earlier.iter().any(|own| repeats(truth, own, alert)) {
+            report(alert.written, "repeats a page, and nothing new has failed");
+        } else if has_no_new_host(truth, &earlier, alert) {
+            report(
+                alert.written,
+                "pages only for hosts whose earlier page still holds",
+            );
+        }
+        let again = alert.starts[1..].iter().find(|message| message.is_page());
+        if let Some(again) = again.filter(|own| truth.is_calm(alert.written..=own.received)) {
+            report(again.received, "is sent twice by sound monitors");
+        }
+    }
+    found
+}
+
+/// Monitors that do not hear each other can open the same incident twice.
+fn must_know(truth: &Truth<'_>, earlier: &Alert<'_>, alert: &Alert<'_>) -> bool {
+    let [old, new] = [earlier, alert].map(|own| own.notice.url.split('/').nth(2));
+    let have_met = || {
+        (earlier.written + DELIVERY..=alert.written).any(|now| truth.is_calm(before(now, DELIVERY)))
+    };
+    old == new || truth.is_calm(before(earlier.written, DELIVERY)) || have_met()
+}
+
+/// Returns whether all hosts of a page have only relapsed or stayed down since `earlier` pages,
+/// whatever their scopes. So the page of a group can repeat those of its hosts.
+fn has_no_new_host(truth: &Truth<'_>, earlier: &[&Alert<'_>], alert: &Alert<'_>) -> bool {
+    // Such an incident takes over from a larger one, which ends.
+    if alert.notice.rule == "still_down" {
+        return false;
+    }
+    let alike = earlier
+        .iter()
+        .filter(|own| own.written < alert.written && has_same_symptom(own, alert));
+    let paged = alike.fold(0, |all, own| all | own.unresolved(truth, alert.written));
+    // A page for hosts that have moved on says nothing about the group that they have left.
+    let left = if alert.is_about_a_group() {
+        alert.moved(truth.at(alert.written))
+    } else {
+        0
+    };
+    let suspects = alert.suspects(truth);
+    // A zombie pages again for each further service.
+    alert.notice.kind != "zombie" && suspects != 0 && suspects & (left | !paged) == 0
+}
+
+fn has_same_symptom(one: &Alert<'_>, other: &Alert<'_>) -> bool {
+    one.notice.kind == other.notice.kind
+        && SERVICES
+            .iter()
+            .all(|own| one.is_about_service(own) == other.is_about_service(own))
+}
+
+/// Returns whether a page says the same as an `earlier` one, although no host has changed.
+fn repeats(truth: &Truth<'_>, earlier: &Alert<'_>, alert: &Alert<'_>) -> bool {
+    let (old, new) = (earlier.notice, alert.notice);
+    let is_same = earlier.is_page()
+        && (earlier.scope, earlier.hosts) == (alert.scope, alert.hosts)
+        && earlier.is_about_a_group() == alert.is_about_a_group()
+        && (!alert.is_about_a_group() || old.scope == new.scope)
+        && has_same_symptom(earlier, alert);
+    if !is_same || alert.scope == 0 {
+        return false;
+    }
+    // A host of a shared scope that failed just before the first page may have missed it.
+    let margin = if alert.scope.count_ones() > 1 {
+        DETECTION + DELIVERY
+    } else {
+        0
+    };
+    let period = earlier.written.saturating_sub(margin)..=alert.written;
+    let first = truth.at(earlier.written);
+    let condition = |own: &Facts| {
+        let unlisted = if own.is_disturbed { 0 } else { !own.watched };
+        let hosts = [
+            own.down,
+            own.maybe_down,
+            own.excused,
+            own.known,
+            unlisted,
+            own.readdressed & own.maybe_dead,
+            if alert.is_about_a_group() {
+                own.moved
+            } else {
+                0
+            },
+        ];
+        (
+            hosts.map(|set| set & alert.hosts),
+            own.stopped.map(|set| set & alert.hosts),
+        )
+    };
+    // Hosts that fail in one second are one outage, so a single change within the margin is none.
+    let conditions: Vec<_> = truth.during(period.clone()).map(condition).collect();
+    let changes = conditions
+        .windows(2)
+        .filter(|pair| pair[0] != pair[1])
+        .count();
+    let was_well = truth.at(*period.start()).maybe_unwell() & alert.hosts == 0;
+    // Hosts that have announced a restart, or cannot be judged, are due at other times.
+    let staggered =
+        (first.restarting | first.maybe_down & !first.dead | first.maybe_down & !first.known)
+            & alert.hosts;
+    changes <= usize::from(was_well)
+        && (staggered == 0 || margin == 0)
+        && !truth.during(period).any(|own| own.has_amnesia)
+}
+
+/// Each occurrence of a fault may page each team for each rack once.
+fn check_total(truth: &Truth<'_>, alerts: &[Alert<'_>]) -> Option<Violation> {
+    let settings = truth.scenario.settings;
+    let teams = if settings.owners { 3 } else { 1 };
+    let allowed = truth.scenario.events.iter().map(|event| {
+        let hosts = crate::fleet::with_children(event.hosts).count_ones();
+        event.times
+            * if hosts == 0 {
+                4 * teams + settings.monitors as u32
+            } else {
+                (hosts + 1).min(4 * teams)
+            }
+    });
+    let allowed = allowed.sum::<u32>() as usize;
+    let excess = alerts.iter().filter(|alert| alert.is_page()).nth(allowed)?;
+    Some(Promise::FewPages.broken(
+        excess.written,
+        format!("these faults justify only {allowed} pages"),
+    ))
+}
