@@ -1,5 +1,7 @@
 //! Random seeds, and the timelines in `timelines/`.
 
+mod fixed_seeds;
+
 use std::{collections::BTreeSet, env, fs, path::Path, sync::Mutex};
 
 use crate::{
