@@ -19,6 +19,7 @@ mod on_link;
 mod opinion;
 mod pace;
 mod parents;
+mod pauses;
 mod retries;
 mod rivals;
 mod rotation;
@@ -212,7 +213,9 @@ impl Prober {
     /// If the engine cannot continue.
     pub fn turn(&mut self, engine: &mut dyn Engine, clock: &dyn Clock) -> Result<(), EngineError> {
         let now = clock.monotonic();
-        self.outages.turn(now, clock.boot_time());
+        if let Some(pause) = self.outages.turn(now, clock.boot_time()) {
+            self.forget_misses(pause, now);
+        }
         self.change(now);
         // The fleet before the first one has no group.
         if self.has_settled() && !self.fleet.groups.is_empty() {

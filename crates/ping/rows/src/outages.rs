@@ -175,8 +175,9 @@ impl LocalOutages {
         self.lost_frames.claim(parent, sent, end)
     }
 
-    /// Records a turn of the monitor's loop, to detect pauses. `boot_time` is `now` on the clock that keeps running during suspend.
-    pub fn turn(&mut self, now: Moment, boot_time: BootTime) {
+    /// Records a turn of the monitor's loop, and returns the length of the pause before it, if any.
+    /// `boot_time` is `now` on the clock that keeps running during suspend.
+    pub fn turn(&mut self, now: Moment, boot_time: BootTime) -> Option<Duration> {
         let before = self.turned.replace(boot_time).unwrap_or(boot_time);
         let pause = boot_time.since(before);
         if pause > MAX_TURN {
@@ -185,6 +186,7 @@ impl LocalOutages {
         if pause > Duration::from_nanos(SHORT) {
             self.long = now;
         }
+        (pause > MAX_TURN).then_some(pause)
     }
 
     /// Returns when the last outage longer than [`SHORT`] ended, whatever its cause.
