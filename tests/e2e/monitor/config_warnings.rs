@@ -40,3 +40,17 @@ fn unexpanded_variable() {
     let warning = "actions[0].webhook.routing_key: environment variables are not expanded";
     assert!(said.contains(warning) && !said.contains("PD_KEY"), "{said}");
 }
+
+#[test]
+fn cluster_of_two_monitors() {
+    let folder = heartprobe_tests::cluster::folder_with_key('1');
+    let key = folder.path().join("cluster-key");
+    for (third, warns) in [("", true), (", c: 127.0.0.3", false)] {
+        let said = check(&format!(
+            "cluster: {{monitors: {{a: 127.0.0.1, b: 127.0.0.2{third}}}, keys: {{current: {}}}}}",
+            key.display()
+        ));
+        let warning = "warning: cluster.monitors: two monitors give no redundancy";
+        assert_eq!(said.contains(warning), warns, "{said}");
+    }
+}

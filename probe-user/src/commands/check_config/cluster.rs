@@ -26,6 +26,12 @@ pub fn write(f: &mut fmt::Formatter<'_>, cluster: &ClusterConfig, targets: usize
         "votes: {} bytes for each change, to each other monitor; {kilobytes} kB if all targets fall silent at once",
         ballot::VOTE
     )?;
+    if monitors == 2 {
+        writeln!(
+            f,
+            "warning: cluster.monitors: two monitors give no redundancy: if either fails, the other has no majority and reports no outage; add a third"
+        )?;
+    }
     if let Err(error) = cluster.clone().membership(None) {
         writeln!(f, "warning: {error:#}")?;
     }
