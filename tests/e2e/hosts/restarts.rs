@@ -8,11 +8,14 @@ use std::{
 
 use heartprobe_tests::{
     agent::{Agent, HOST, MONITOR, RUN, SESSION, Work, monitor, until_up},
-    config::{SLACK, after},
+    behaviour::silent,
+    config::{SLACK, after, fleet},
     daemon::{Daemon, State, folder, heartprobe},
     net::Net,
+    peer::Host,
     process::Process,
     require_root,
+    service::Service,
 };
 use rustix::process::Signal;
 
@@ -133,4 +136,32 @@ fn script_announces_the_restart_of_a_checked_service() {
     work.process.exit(RUN);
     daemon.until_state(HOST, State::Zombie);
     assert_eq!(daemon.scrape().beats("rival"), 0);
+}
+
+#[test]
+fn another_host_can_announce_a_restart_unless_heartbeats_are_restricted() {
+    require_root!();
+    for (beats_from, state) in [("any", State::Critical), ("target", State::Dead)] {
+        let (net, address) = (Net::new(), "198.19.0.1");
+        let config = format!(
+            "{}    services: [agent]\n    session_timeout: 1s\n    beats_from: {beats_from}\n",
+            fleet(&[address])
+        );
+        let (host, daemon) = Host::watched(&net, address, &config);
+        let agent = Service::of(address, "agent")
+            .from(address)
+            .start(&net.fleet);
+        daemon.until_service(address, "agent", State::Up, RUN);
+
+        // This command sends from the address of another host.
+        let bye = format!("beat --to {MONITOR} --host {address} --service agent --bye 1h");
+        Process::start(&net.fleet, heartprobe().args(bye.split(' '))).exit(RUN);
+        daemon.holds(address, State::Up, 2);
+        agent.stop();
+        host.now(silent());
+        let scrape = daemon.until("it is long silent", RUN, |scrape| {
+            scrape.missed(address) >= Some(8)
+        });
+        assert_eq!(scrape.state(address), Some(state), "{}", daemon.log());
+    }
 }
