@@ -1,6 +1,7 @@
 //! Several monitors that agree.
 
 mod catching_up;
+mod evidence;
 mod half_broken;
 mod leader;
 mod membership;

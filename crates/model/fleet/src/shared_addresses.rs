@@ -43,6 +43,11 @@ impl SharedAddresses {
         self.0.is_empty()
     }
 
+    /// Returns whether the host with this short identity shares `ip` with another name.
+    pub fn contains(&self, ip: IpAddr, host: u32) -> bool {
+        self.0.contains_key(&(ip, host))
+    }
+
     /// Returns whether two short identities are different hosts that are both listed at `ip`.
     pub fn are_rivals(&self, ip: IpAddr, hosts: [u32; 2]) -> bool {
         let [one, other] = hosts.map(|host| self.0.get(&(ip, host)));

@@ -432,6 +432,11 @@ impl Agreement {
         self.inherited.contains(&number)
     }
 
+    /// Returns how many monitors are heard at `now`, including this one.
+    pub fn heard(&self, now: Moment) -> usize {
+        self.votes.heard(now).len() + 1
+    }
+
     /// Returns how the monitors decide.
     pub fn rules(&self) -> VotingRules {
         self.rules

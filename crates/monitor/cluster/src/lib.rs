@@ -16,6 +16,7 @@ mod connect;
 mod datagram;
 mod discovery;
 pub mod etcd;
+pub mod evidence;
 mod exchange;
 pub mod faults;
 pub mod fleet_digest;
@@ -40,6 +41,7 @@ mod secret;
 pub mod stale_votes;
 pub mod topic;
 pub mod transport;
+pub mod veto;
 pub mod votes;
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};

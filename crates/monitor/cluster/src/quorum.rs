@@ -77,6 +77,8 @@ pub struct VoteCount {
     states: [u8; State::ALL.len()],
     /// How many get no answers, but know that it is alive.
     alive: u8,
+    /// The same without explicit votes for `up`, which carry that flag too.
+    witnessed: u8,
     /// Of a service: how many have heard last that it failed.
     failed: u8,
     /// How many monitors are heard, whether they observe it or not.
@@ -98,6 +100,7 @@ impl VoteCount {
     pub fn add_last(&mut self, held: HeldState) {
         self.states[held.state as usize] += 1;
         self.alive += u8::from(held.is_alive && !held.has_failed());
+        self.witnessed += u8::from(held.is_alive && held.state == State::Critical);
         self.failed += u8::from(held.has_failed());
     }
 
@@ -128,7 +131,7 @@ impl VoteCount {
         }
     }
 
-    fn of(self, states: &[State]) -> u8 {
+    pub(crate) fn of(self, states: &[State]) -> u8 {
         let states = states.iter().map(|&state| self.states[state as usize]);
         states.sum()
     }
@@ -147,6 +150,11 @@ impl VoteCount {
     /// Returns whether a monitor knows that the target is alive, whether it gets answers or not.
     pub fn is_alive(self) -> bool {
         self.reached() + self.alive > 0
+    }
+
+    /// Returns whether a monitor without answers knows from witnesses or beats that it is alive.
+    pub(crate) const fn is_witnessed(self) -> bool {
+        self.witnessed > 0
     }
 
     /// Returns whether any monitor holds the target dead.
@@ -171,7 +179,8 @@ impl VoteCount {
 
     /// Returns the verdict of the cluster on the target.
     ///
-    /// An answer is signed, so one monitor that gets it proves that the host lives, and so does one whose witnesses get it.
+    /// One monitor that gets answers, or whose witnesses do, keeps the host from being dead, so that
+    /// no action hits a live host. If these answers are unsigned, the host [pages](super::veto).
     /// Silence proves nothing by itself: it takes a quorum of the monitors that are to observe the target, not of those that are
     /// left.
     pub fn verdict(self, rules: VotingRules) -> State {
@@ -248,7 +257,7 @@ impl VoteCount {
     }
 
     /// Whether this monitor hears too few others to report anything as down.
-    fn is_alone(self, rules: VotingRules) -> bool {
+    pub(crate) fn is_alone(self, rules: VotingRules) -> bool {
         self.heard <= rules.monitors / 2
     }
 

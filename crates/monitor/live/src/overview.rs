@@ -1,6 +1,10 @@
 //! The whole fleet at one moment, for actions and the API. In a sharded cluster it includes the targets of other monitors.
 
-use std::{collections::HashSet, sync::Arc, time::SystemTime};
+use std::{
+    collections::{BTreeMap, HashSet},
+    sync::Arc,
+    time::SystemTime,
+};
 
 use heartprobe_fleet::{Fleet, Service, Target};
 use heartprobe_time::Moment;
@@ -28,6 +32,8 @@ pub struct Overview<'a> {
     pub own: Snapshot<'a>,
     /// Set in a sharded cluster: the verdicts on the whole fleet, and the keys of the flapping targets and services.
     shared: Option<(Arc<JudgedFleet>, HashSet<u64>)>,
+    /// See [`Self::replace_verdicts`].
+    replaced: BTreeMap<TargetIndex, Verdict>,
 }
 
 /// What is known of a target or a service.
@@ -68,6 +74,7 @@ impl Live {
             maintenance,
             own,
             shared,
+            replaced: BTreeMap::new(),
         }
     }
 
@@ -91,7 +98,13 @@ impl Overview<'_> {
     /// Returns the verdict on a target.
     #[inline]
     pub fn verdict(&self, target: TargetIndex) -> Verdict {
-        self.verdicts().get(target)
+        let replaced = self.replaced.get(&target).copied();
+        replaced.unwrap_or_else(|| self.verdicts().get(target))
+    }
+
+    /// Has this overview show worse verdicts on some targets. Counts and readings do not change.
+    pub fn replace_verdicts(&mut self, verdicts: BTreeMap<TargetIndex, Verdict>) {
+        self.replaced = verdicts;
     }
 
     /// Returns the verdict on a service.
@@ -132,7 +145,13 @@ impl Overview<'_> {
 
     /// Returns the indexes that are not up, in ascending order, without reading the others. Free indexes are among them.
     pub fn other_than_up(&self) -> Vec<TargetIndex> {
-        self.verdicts().other_than_up(self.fleet.targets.len())
+        let mut targets = self.verdicts().other_than_up(self.fleet.targets.len());
+        if !self.replaced.is_empty() {
+            targets.extend(self.replaced.keys());
+            targets.sort();
+            targets.dedup();
+        }
+        targets
     }
 
     #[inline]
@@ -316,11 +335,12 @@ impl Overview<'_> {
                 (cause, flapping.contains(&self.fleet.key_of(target)))
             }
         };
+        let replaced = self.replaced.get(&index);
         Some(SubjectReading {
             target,
             index,
             verdict,
-            cause,
+            cause: replaced.map_or(cause, |verdict| verdict.bare_cause()),
             is_flapping,
             loss: self
                 .reading(index)

@@ -1,6 +1,9 @@
 //! The verdicts of a cluster: made of this monitor's opinions and the votes of the others. Targets and services have the numbers
 //! of their rows here.
 
+mod names;
+mod vetoes;
+
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use heartprobe_cluster::{
@@ -8,11 +11,13 @@ use heartprobe_cluster::{
     agreement::{Agreement, NOBODY},
     broadcast::Announcement,
     by_number::ByNumber,
+    evidence::EvidenceBoard,
     fleet_digest::FleetDigest,
     members::{MemberSet, Members},
     metrics::ClusterMetrics,
     quorum::{HeldState, VoteCount},
     topic::Topic,
+    veto::Veto,
     votes::Changed,
 };
 use heartprobe_fleet::{Fleet, Service, Target, shares::TargetShare};
@@ -25,6 +30,8 @@ use probe_common::index::ServiceIndex;
 use prometheus::IntGauge;
 use tokio::sync::watch;
 
+use self::names::MatchedNames;
+pub use self::vetoes::{VetoBoard, VetoedHost};
 use super::prober_command::ProberCommand;
 
 /// Added to the time in which all new targets have been pinged: the prober begins with one after the other.
@@ -35,6 +42,9 @@ const COMPARE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How long after the digest of a monitor's new lists its votes on the new targets can arrive.
 const VOTE_DELAY: Duration = Duration::from_secs(2);
+
+/// How long a new monitor waits to hear all peers, before a majority is enough.
+const JOIN_TIME: Duration = Duration::from_secs(10);
 
 /// Which targets a monitor observes; `None`: all.
 pub type OwnShare = Option<Arc<TargetShare>>;
@@ -54,6 +64,13 @@ pub struct ClusterVerdicts {
     first_service: usize,
     /// The causes of this monitor's opinions, if the state does not imply them.
     causes: HashMap<u32, Cause>,
+    evidence: Arc<EvidenceBoard>,
+    vetoes: Arc<VetoBoard>,
+    matched_names: MatchedNames,
+    /// The opinions that [may be about another host](names). Their vote is `pending`.
+    withheld: HashMap<u32, (State, Cause)>,
+    /// The end of [`JOIN_TIME`]; `None` once this monitor has heard its peers.
+    joining: Option<Moment>,
     /// How many targets this monitor observes.
     share_size: IntGauge,
     next_comparison: Moment,
@@ -101,6 +118,8 @@ impl ClusterVerdicts {
                 .board::<heartprobe_cluster::outages::OutageBoard>(),
         );
         topics.push(live.identity.clone());
+        let evidence = live.extensions.board::<EvidenceBoard>();
+        topics.push(evidence.clone());
         topics.push(
             live.extensions
                 .board::<heartprobe_cluster::stale_votes::StaleVotes>(),
@@ -129,6 +148,11 @@ impl ClusterVerdicts {
             // Services have the numbers after those of targets.
             first_service: live.observed.target_states.capacity() as usize,
             causes: HashMap::new(),
+            evidence,
+            vetoes: live.extensions.board(),
+            matched_names: MatchedNames::new(live),
+            withheld: HashMap::new(),
+            joining: Some(clock::monotonic() + JOIN_TIME),
             share_size,
             next_comparison: Moment(0),
             unreviewed: Vec::new(),
@@ -152,7 +176,7 @@ impl ClusterVerdicts {
     }
 
     /// Follows a new fleet at `now`. Returns the numbers that are new in it.
-    pub fn set_fleet(&mut self, fleet: &Fleet, now: Moment) -> Vec<u32> {
+    pub fn set_fleet(&mut self, fleet: &Arc<Fleet>, now: Moment) -> Vec<u32> {
         let key = |target: &Option<Target>| {
             let target = target.as_ref();
             target.map_or(NOBODY, |target| fleet.key_of(target))
@@ -196,7 +220,55 @@ impl ClusterVerdicts {
         self.unreviewed.extend(changed);
         self.causes
             .retain(|&number, _| self.agreement.key(number).is_some());
+        self.vetoes
+            .retain(|key| fleet.whole().find_key(key).is_some());
+        self.follow_names(fleet);
         new
+    }
+
+    /// Shares and learns the matched names at the addresses that a new fleet lists twice.
+    fn follow_names(&mut self, fleet: &Arc<Fleet>) {
+        let (agreement, names) = (&self.agreement, &mut self.matched_names);
+        self.withheld
+            .retain(|&number, _| agreement.key(number).is_some());
+        names.set_fleet(fleet.clone(), |key| agreement.find(key).is_some());
+        for &number in self.causes.keys() {
+            if let Some(key) = agreement.key(number) {
+                names.share(number, key, agreement.own_opinion(number));
+            }
+        }
+        self.learn_names();
+    }
+
+    fn learn_names(&mut self) {
+        for key in self.evidence.matched_names() {
+            if let Some(number) = self.agreement.find(key) {
+                self.matched_names.learn(number);
+            }
+        }
+    }
+
+    fn share_name(&mut self, number: u32) {
+        if let Some(key) = self.agreement.key(number) {
+            self.matched_names
+                .share(number, key, self.agreement.own_opinion(number));
+        }
+    }
+
+    /// Casts the withheld votes that are no longer in doubt. Returns the numbers to judge again.
+    fn review_withheld(&mut self) -> Vec<u32> {
+        let numbers = self.withheld.keys().copied().collect();
+        for (number, (state, cause)) in std::mem::take(&mut self.withheld) {
+            self.set_opinion(number, state, cause, None);
+        }
+        numbers
+    }
+
+    /// Returns whether this monitor hears its peers for the first time.
+    fn joins(&mut self, now: Moment) -> bool {
+        let (heard, all) = (self.agreement.heard(now), self.names.len());
+        let is_enough = |end: &mut Moment| heard == all || heard > all / 2 && now >= *end;
+        self.joining.take_if(is_enough).is_some()
     }
 
     /// Notes whose lists differ, and returns the numbers that verdicts may have changed on.
@@ -219,6 +291,16 @@ impl ClusterVerdicts {
         cause: Cause,
         recovery_time: Option<Duration>,
     ) {
+        let (state, cause) = if self
+            .matched_names
+            .doubts(number, state, self.joining.is_none())
+        {
+            self.withheld.insert(number, (state, cause));
+            (State::Pending, Cause::NoResult)
+        } else {
+            self.withheld.remove(&number);
+            (state, cause)
+        };
         let held = self.held(number, state, &cause);
         match recovery_time {
             Some(time) => self
@@ -230,6 +312,7 @@ impl ClusterVerdicts {
             State::Pending | State::Up => self.causes.remove(&number),
             _ => self.causes.insert(number, cause),
         };
+        self.share_name(number);
     }
 
     /// Has this monitor begin with an opinion of its last run.
@@ -237,6 +320,7 @@ impl ClusterVerdicts {
         let held = self.held(number, state, &cause);
         self.agreement.restore(number, held);
         self.causes.insert(number, cause);
+        self.share_name(number);
     }
 
     fn held(&self, number: u32, state: State, cause: &Cause) -> HeldState {
@@ -279,6 +363,9 @@ impl ClusterVerdicts {
         }
         changed.extend(self.compare_fleets(now));
         changed.append(&mut self.unreviewed);
+        if self.joins(now) {
+            changed.extend(self.review_withheld());
+        }
         if let Some(leader) = &self.leadership.borrow().leader
             && let Some(leader) = self.names.iter().position(|name| name == leader)
         {
@@ -296,9 +383,14 @@ impl ClusterVerdicts {
         changed
     }
 
-    /// See [`Agreement::expire`].
+    /// Does the periodic work, and returns the numbers to judge again. See [`Agreement::expire`].
     pub fn expire(&mut self, now: Moment) -> Vec<u32> {
-        self.agreement.expire(now)
+        if self.evidence.take_new_names() {
+            self.learn_names();
+        }
+        let mut changed = self.agreement.expire(now);
+        changed.extend(self.review_withheld());
+        changed
     }
 
     /// Sends another monitor the newest beat of each changed service on which the two disagree.
@@ -322,11 +414,39 @@ impl ClusterVerdicts {
         let Some(opinions) = self.agreement.opinions(number, now) else {
             return (State::Pending, Cause::NoResult, false);
         };
+        // A monitor that hears no majority has nobody to ask, and shows what it sees.
+        if self.joining.is_some_and(|end| now >= end)
+            && self.agreement.heard(now) <= self.names.len() / 2
+            && let Some((state, cause)) = self.withheld.get(&number).filter(|own| own.0.is_up())
+        {
+            return (*state, cause.clone(), false);
+        }
         let (opinions, own) = (opinions.counted(before), self.agreement.own_opinion(number));
         let own_cause = || self.causes.get(&number).cloned();
         let is_service = number as usize >= self.first_service;
         let (state, cause) = self.conclude(opinions, is_service, before, own, own_cause);
+        if !is_service && let Some(key) = self.agreement.key(number) {
+            self.note_veto(key, opinions, before, now);
+        }
         (state, cause, !is_service && opinions.differ())
+    }
+
+    /// Lists or unlists the veto on a host whose verdict was `before`.
+    fn note_veto(&self, key: u64, opinions: VoteCount, before: State, now: Moment) {
+        self.vetoes.update(key, |last| {
+            let veto = Veto::among(opinions, self.agreement.rules(), last.is_some())?;
+            let (number, peers) = (self.find(key), self.votes_elsewhere(key, now));
+            let peers = peers.into_iter().map(|(monitor, _)| monitor);
+            let cause = number.and_then(|number| self.causes.get(&number));
+            let was_down = !before.is_up() && before != State::Critical;
+            Some(VetoedHost {
+                veto,
+                voters: peers.chain(number.map(|_| self.own)).collect(),
+                since: last.map_or(now, |last| last.since),
+                may_be_recovery: last.map_or(was_down, |last| last.may_be_recovery),
+                is_behind_dead_parent: matches!(cause, Some(Cause::Behind(_))),
+            })
+        });
     }
 
     /// Returns the verdict of the cluster at `now` on something that only other monitors observe, by its key, and why.
@@ -338,6 +458,9 @@ impl ClusterVerdicts {
         now: Moment,
     ) -> (State, Cause) {
         let opinions = self.agreement.opinions_elsewhere(key, now).counted(before);
+        if !is_service {
+            self.note_veto(key, opinions, before, now);
+        }
         match self.conclude(opinions, is_service, before, State::Pending, || None) {
             // The caller finds the dead service among those of the host.
             (State::Zombie, _) => (State::Zombie, Cause::ServiceSilent(Arc::default())),

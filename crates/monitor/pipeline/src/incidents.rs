@@ -8,6 +8,7 @@ mod obstacles;
 mod register_file;
 mod saved_paths;
 mod storage;
+mod vetoes;
 mod view;
 
 use std::{
@@ -32,7 +33,10 @@ use heartprobe_os::{
 };
 
 pub(crate) use self::obstacles::Obstacles;
-use self::{changes::ChangeFinder, gray::GrayFailures, storage::IncidentStorage, view::LiveView};
+use self::{
+    changes::ChangeFinder, gray::GrayFailures, storage::IncidentStorage, vetoes::UnsignedVetoes,
+    view::LiveView,
+};
 use crate::{cluster::ClusterView, unwatched::Unwatched};
 
 /// The time between two steps while verdicts change, and while none does.
@@ -98,6 +102,7 @@ pub async fn start(
         tracker,
         storage,
         gray,
+        vetoes: UnsignedVetoes::default(),
         finder: ChangeFinder::default(),
         last_full_read: Instant::now(),
         started: Instant::now(),
@@ -116,6 +121,7 @@ struct IncidentDriver {
     storage: Option<IncidentStorage>,
     gray: GrayFailures,
     unwatched: Unwatched,
+    vetoes: UnsignedVetoes,
     finder: ChangeFinder,
     last_full_read: Instant,
     started: Instant,
@@ -175,7 +181,8 @@ impl IncidentDriver {
         for extension in self.live.extensions.all().iter() {
             extension.set_able_to_judge(time, role != Role::Unable && !may_lose_reports);
         }
-        let (overview, settings) = (self.live.overview(), board.settings.load_full());
+        let (mut overview, settings) = (self.live.overview(), board.settings.load_full());
+        self.vetoes.overrule(&mut overview);
         if role == Role::Unable && self.has_judged && self.cluster.is_some() {
             self.gray.isolated = Some(Instant::now());
         }

@@ -1,0 +1,160 @@
+//! Keeps a new monitor from taking another host for a dead one whose address was reused.
+//!
+//! A monitor refuses that other host only if the target has used its own name before. So monitors
+//! share that fact, and withhold an `up` that they may have formed without it.
+
+use std::{
+    collections::{HashMap, HashSet},
+    net::IpAddr,
+    sync::Arc,
+};
+
+use heartprobe_cluster::evidence::{Evidence, EvidenceBoard};
+use heartprobe_fleet::{Fleet, Probe};
+use heartprobe_live::snapshot::Live;
+use heartprobe_rows::Observed;
+use heartprobe_verdicts::verdict::State;
+use probe_common::{
+    host::short_identity,
+    index::{ServiceIndex, TargetIndex},
+};
+
+/// Which targets and services at shared addresses have used their own names.
+pub(super) struct MatchedNames {
+    observed: Arc<Observed>,
+    board: Arc<EvidenceBoard>,
+    fleet: Arc<Fleet>,
+    /// The keys whose match this monitor shares.
+    shared: HashSet<u64>,
+    /// The keys whose match came from a peer, each with the count of its host's pongs until then.
+    learned: HashMap<u64, u32>,
+}
+
+/// A target at an address with several names, or one of its services.
+#[derive(Clone, Copy)]
+struct Subject {
+    key: u64,
+    target: TargetIndex,
+    service: Option<ServiceIndex>,
+    ip: IpAddr,
+    /// The short identity of the target's name.
+    name: u32,
+}
+
+impl MatchedNames {
+    pub fn new(live: &Live) -> Self {
+        Self {
+            observed: live.observed.clone(),
+            board: live.extensions.board(),
+            fleet: Arc::default(),
+            shared: HashSet::new(),
+            learned: HashMap::new(),
+        }
+    }
+
+    pub fn set_fleet(&mut self, fleet: Arc<Fleet>, has_key: impl Fn(u64) -> bool) {
+        self.fleet = fleet;
+        self.learned.retain(|&key, _| has_key(key));
+        for key in self.shared.extract_if(|&key| !has_key(key)) {
+            self.board.set(Evidence::NameMatched, key, false);
+        }
+    }
+
+    /// Shares the match of a row while this monitor's `vote` on it is not `up`.
+    pub fn share(&mut self, row: u32, key: u64, vote: State) {
+        let applies = !vote.is_up() && self.subject(row).is_some_and(|own| self.has_matched(own));
+        if applies && self.shared.insert(key) || !applies && self.shared.remove(&key) {
+            self.board.set(Evidence::NameMatched, key, applies);
+        }
+    }
+
+    /// Takes over a peer's match. From then on, the prober refuses the other hosts at the address.
+    pub fn learn(&mut self, row: u32) {
+        let Some(subject) = self.subject(row).filter(|&own| !self.has_matched(own)) else {
+            return;
+        };
+        if self
+            .board
+            .monitors_with(Evidence::NameMatched, subject.key)
+            .len()
+            == 0
+        {
+            return;
+        }
+        match subject.service {
+            Some(service) => self.observed.sessions.set_named(service, true),
+            None => self.observed.table.hosts()[subject.target].set_matched(true),
+        }
+        self.learned.insert(subject.key, self.pongs(subject));
+    }
+
+    /// Returns whether an opinion may rest on the messages of another host. Until this monitor
+    /// `has_joined`, its peers may know any name.
+    pub fn doubts(&mut self, row: u32, opinion: State, has_joined: bool) -> bool {
+        let Some(subject) = self.subject(row) else {
+            return false;
+        };
+        self.learn(row);
+        if matches!(opinion, State::Pending | State::Dead | State::Unknown) {
+            return false;
+        }
+        let (fleet, observed) = (self.fleet.clone(), self.observed.clone());
+        let (rows, target) = (observed.table.rows(), subject.target);
+        let is_rival =
+            |host| (fleet.shared_addresses()).are_rivals(subject.ip, [subject.name, host]);
+        let learned = self.learned.get(&subject.key).copied();
+        if let Some(service) = subject.service {
+            let [sender, _] = observed.sessions.row(rows, service).identity();
+            return is_rival(sender as u32) && (learned.is_some() || !has_joined);
+        }
+        let class = fleet.target(target).map(|own| fleet.class_of(own));
+        let Some(class) = class.filter(|class| class.pinged) else {
+            return fleet.services_of(target).any(|(service, _)| {
+                self.doubts(observed.sessions.row_index(service).0, opinion, has_joined)
+            });
+        };
+        if class.probe != Probe::Heartprobe || !observed.target_states.get(target).state.is_up() {
+            return false;
+        }
+        let check = &observed.table.hosts()[target];
+        match learned {
+            Some(pongs) => pongs == self.pongs(subject) || check.other_name().is_some_and(is_rival),
+            None => !has_joined && !check.has_matched(),
+        }
+    }
+
+    fn subject(&self, row: u32) -> Option<Subject> {
+        let (fleet, addresses) = (&self.fleet, self.fleet.shared_addresses());
+        if addresses.is_empty() {
+            return None;
+        }
+        let first_service = self.observed.target_states.capacity();
+        let service = row.checked_sub(first_service).map(ServiceIndex);
+        let (target, service_key) = match service {
+            Some(service) => fleet
+                .service(service)
+                .map(|own| (own.target, fleet.service_key(own)))?,
+            None => (TargetIndex(row), None),
+        };
+        let host = fleet.target(target)?;
+        let (ip, name) = (host.address?.ip(), short_identity(&host.host()));
+        addresses.contains(ip, name).then(|| Subject {
+            key: service_key.unwrap_or_else(|| fleet.key_of(host)),
+            target,
+            service,
+            ip,
+            name,
+        })
+    }
+
+    fn has_matched(&self, subject: Subject) -> bool {
+        match subject.service {
+            Some(service) => self.observed.sessions.is_named(service),
+            None => self.observed.table.hosts()[subject.target].has_matched(),
+        }
+    }
+
+    fn pongs(&self, subject: Subject) -> u32 {
+        self.observed.table.rows()[subject.target].received()
+    }
+}
