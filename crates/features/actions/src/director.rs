@@ -322,6 +322,12 @@ impl Director {
             self.last_poll = (sequence, now);
             self.evaluate(&live, &overview, now);
         }
+        // The monitor may have been paused while the rules waited for the disk.
+        if clock::boot_time().since(self.last_run) > PAUSE {
+            for observation in &mut self.observations {
+                observation.interrupt(now);
+            }
+        }
         self.start_orders(Some(&overview), now);
         let is_led_elsewhere = self.options.leadership.borrow().is_elsewhere();
         self.runners.retain(|runner| {

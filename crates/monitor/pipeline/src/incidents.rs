@@ -5,6 +5,7 @@
 mod changes;
 mod gray;
 mod obstacles;
+mod pauses;
 mod register_file;
 mod saved_paths;
 mod storage;
@@ -34,8 +35,8 @@ use heartprobe_os::{
 
 pub(crate) use self::obstacles::Obstacles;
 use self::{
-    changes::ChangeFinder, gray::GrayFailures, storage::IncidentStorage, vetoes::UnsignedVetoes,
-    view::LiveView,
+    changes::ChangeFinder, gray::GrayFailures, pauses::PauseWait, storage::IncidentStorage,
+    vetoes::UnsignedVetoes, view::LiveView,
 };
 use crate::{cluster::ClusterView, unwatched::Unwatched};
 
@@ -132,7 +133,14 @@ impl IncidentDriver {
     fn run(mut self, stopped: &mpsc::Receiver<Infallible>) {
         threads::yield_to_probers();
         let (mut seen, mut busy_until, mut idle_until) = (0, Instant::now(), Instant::now());
+        let mut pause = PauseWait::new(clock::boot_time());
         while supervisor::receive(stopped, BUSY_INTERVAL) == Err(mpsc::RecvTimeoutError::Timeout) {
+            // In a cluster, the votes of the other monitors are fresh.
+            if self.cluster.is_none()
+                && pause.waits(&self.live.whole_fleet().classes, clock::boot_time())
+            {
+                continue;
+            }
             let (sequence, began) = (self.live.whole_events().sequence(), Instant::now());
             let is_busy = seen != sequence || self.tracker.is_waiting() || self.gray.is_restoring();
             if began >= if is_busy { busy_until } else { idle_until } {
