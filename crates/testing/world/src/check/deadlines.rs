@@ -67,7 +67,7 @@ impl Subject {
     fn fails(self, facts: &Facts) -> bool {
         let failing = match self.service {
             Some(own) => facts.stopped[own] & !facts.maybe_down & !facts.maybe_unwatched,
-            None => facts.down,
+            None => facts.down | facts.outvoted,
         };
         has(
             failing & facts.known & facts.watched & !facts.relisted,

@@ -150,6 +150,12 @@ fn one_signed_reply_must_prevent_page_and_restart() {
 }
 
 #[test]
+fn unsigned_answers_of_a_minority_must_not_prevent_a_page() {
+    let judged = "monitors=3\n00:40 blackhole web-1 on=1,2 for=01:00";
+    assert_breaks(CALM, judged, &[Promise::OutagePages]);
+}
+
+#[test]
 fn reused_address_must_not_end_an_outage() {
     let judged = format!("{ONE_DEATH}\n01:20 reuse-address db-1 for=02:00");
     assert_breaks(ONE_DEATH, &judged, &[Promise::TrueRecovery]);

@@ -35,6 +35,8 @@ pub struct Facts {
     pub maybe_unwatched: Set,
     /// The hosts whose replies or heartbeats some monitor misses.
     pub disputed: Set,
+    /// Those of them that page all the same, because only a minority gets unsigned answers.
+    pub outvoted: Set,
     /// The dead hosts at whose address another host answers.
     pub replaced: Set,
     /// By service, the hosts on which it is stopped.
@@ -289,6 +291,7 @@ fn facts(scenario: &Scenario, now: Seconds, recent: &[State]) -> Facts {
             ALL
         },
         disputed: votes.disputed | misnamed & *DATABASES,
+        outvoted: votes.must_page & !masked,
         replaced: replaced_by(ALL),
         stopped: state.stopped,
         readdressed: state.addresses.differences(Addresses::default()) & !state.silent,

@@ -12,6 +12,8 @@ const REVOTE: usize = 7;
 /// The hosts that some monitor does not reach, by what the cluster may make of that.
 pub struct Votes {
     pub disputed: Set,
+    /// Most observers certainly miss them, and they have no agent that could sign a reply.
+    pub must_page: Set,
     /// No observer may reach them.
     pub maybe_unknown: Set,
     /// Most observers may miss them, while none gets a signed reply.
@@ -55,7 +57,19 @@ impl Votes {
             disputed & *SWITCHES & !missed_by_all & !state.silent,
             |host| 2 * count(&|own| !has(sound, own) || has(missed[own], host)) >= observers,
         );
+        let must_page = filter(outvoted & alike & !*DATABASES, |host| {
+            let may_reach = |own: usize| {
+                let monitor = &state.monitors[own];
+                !has(sound, own)
+                    || !has(
+                        monitor.blackholed & !monitor.unrouted & !state.misaddressed(monitor),
+                        host,
+                    )
+            };
+            2 * count(&may_reach) < observers
+        });
         Self {
+            must_page,
             maybe_undecided: with_children(doubted) & !doubted,
             disputed,
             maybe_unknown: unanswered & !missed_by_all,
