@@ -213,7 +213,7 @@ impl Prober {
     /// If the engine cannot continue.
     pub fn turn(&mut self, engine: &mut dyn Engine, clock: &dyn Clock) -> Result<(), EngineError> {
         let now = clock.monotonic();
-        if let Some(pause) = self.outages.turn(now, clock.boot_time()) {
+        if let Some(pause) = self.outages.measure_turn(now, clock.boot_time()) {
             self.forget_misses(pause, now);
         }
         self.change(now);

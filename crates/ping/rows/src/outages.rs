@@ -175,9 +175,14 @@ impl LocalOutages {
         self.lost_frames.claim(parent, sent, end)
     }
 
-    /// Records a turn of the monitor's loop, and returns the length of the pause before it, if any.
-    /// `boot_time` is `now` on the clock that keeps running during suspend.
-    pub fn turn(&mut self, now: Moment, boot_time: BootTime) -> Option<Duration> {
+    /// Records a turn of the monitor's loop, to detect pauses. `boot_time` is `now` on the clock
+    /// that keeps running during suspend.
+    pub fn turn(&mut self, now: Moment, boot_time: BootTime) {
+        self.measure_turn(now, boot_time);
+    }
+
+    /// Like [`Self::turn`], and returns the length of the pause before the turn, if any.
+    pub fn measure_turn(&mut self, now: Moment, boot_time: BootTime) -> Option<Duration> {
         let before = self.turned.replace(boot_time).unwrap_or(boot_time);
         let pause = boot_time.since(before);
         if pause > MAX_TURN {
