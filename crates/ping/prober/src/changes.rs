@@ -180,6 +180,7 @@ impl Prober {
             self.follow_ups.witnesses.forget(target);
             if !matches!(step, FleetChange::Change(_)) {
                 self.follow_ups.rejections.forget(target);
+                self.follow_ups.excused.remove(&target);
             }
             if is_own {
                 self.conclude(target, self.observed.target_states.get(target), now);

@@ -252,6 +252,9 @@ impl Prober {
             Outcome::Missed => self.metrics.count_missed(class.group, before.state),
             Outcome::Good | Outcome::Loaded | Outcome::Unsent => {}
         }
+        if !matches!(outcome, Outcome::Missed | Outcome::Unsent) {
+            self.follow_ups.excused.remove(&target);
+        }
         let mut after = before.after(outcome, class.policy);
         let dead_after = class.policy.dead_after;
         if after.state == State::Dead && self.follow_ups.witnesses.prove_life(target, dead_after) {

@@ -54,8 +54,8 @@ use probe_common::{
 
 use self::{
     changes::PendingChanges, confirm::Confirmations, deaths::PendingDeaths, fitness::Fitness,
-    on_link::WaitingPings, pace::Pace, retries::Retries, send::Pings, services::Services,
-    witnesses::Witnesses,
+    on_link::WaitingPings, pace::Pace, pauses::ExcusedTargets, retries::Retries, send::Pings,
+    services::Services, witnesses::Witnesses,
 };
 pub use self::{
     on_link::vacant_request_rate, rotation::ports_used, services::DirectoryChange,
@@ -154,6 +154,7 @@ struct FollowUps {
     witnesses: Witnesses,
     rejections: Rejections,
     deaths: PendingDeaths,
+    excused: ExcusedTargets,
 }
 
 impl Prober {

@@ -1,15 +1,19 @@
 //! A host may have recovered during a pause of the monitor, so its earlier misses prove nothing.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::{PingState, State};
+use probe_common::index::TargetIndex;
 
 use super::Prober;
 
+/// The targets whose misses were forgotten, and that have not answered since.
+pub(super) type ExcusedTargets = BTreeSet<TargetIndex>;
+
 impl Prober {
     /// Forgets the missed pings of hosts that are not dead, as `critical_after` unsent pings do.
-    /// A pause that skipped fewer pings changes nothing, or frequent stalls would hide a death.
+    /// That happens only once until a host answers, or repeated pauses would hide its death.
     pub(super) fn forget_misses(&mut self, pause: Duration, now: Moment) {
         let observed = self.observed.clone();
         for target in observed.target_states.troubled(self.fleet.targets.len()) {
@@ -24,7 +28,52 @@ impl Prober {
                 State::Critical => State::Unknown,
                 state => state,
             };
-            self.conclude(target, PingState::in_state(state), now);
+            if self.follow_ups.excused.insert(target) {
+                self.conclude(target, PingState::in_state(state), now);
+            }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use heartprobe_fleet::{Fleet, Target, UnknownServices, difference};
+    use heartprobe_metrics::MonitorMetrics;
+    use heartprobe_rows::{Observed, table::Table};
+    use heartprobe_verdicts::verdict::Outcome;
+    use probe_common::ports::Ports;
+
+    use super::*;
+    use crate::ProberShare;
+
+    #[test]
+    fn repeated_pauses_forget_misses_once_until_the_host_answers() {
+        let (table, now) = (Arc::new(Table::in_memory(1).unwrap()), Moment(0));
+        let mut prober = Prober::new(
+            Arc::new(Observed::new(table, 1, 1)),
+            Arc::new(MonitorMetrics::new()),
+            Ports::default(),
+            UnknownServices::default(),
+            ProberShare { prober: 0, of: 1 },
+            now,
+        );
+        let host = Target {
+            address: Some(([192, 0, 2, 1], 4862).into()),
+            ..Target::default()
+        };
+        let (target, class) = (TargetIndex(0), host.class);
+        let fleet = Fleet::of_group("g", vec![Some(host)]).succeed(&prober.fleet, &[]);
+        let steps = difference(&prober.fleet, &fleet);
+        prober.set_fleet(Arc::new(fleet), steps);
+        prober.change(now);
+        let (good, miss) = (Outcome::Good, Outcome::Missed);
+        let missed = [good, miss, miss, good, miss, miss, miss, miss].map(|outcome| {
+            prober.judge(target, class, outcome, now);
+            prober.forget_misses(Duration::from_mins(1), now);
+            prober.observed.target_states.get(target).missed
+        });
+        assert_eq!(missed, [0, 0, 1, 0, 0, 1, 2, 3]);
     }
 }

@@ -50,3 +50,15 @@ fn repeated_pauses_do_not_extend_the_wait() {
     seconds.retain(|second| pause.waits(&classes, BootTime(second * 1_000_000_000)));
     assert_eq!(seconds, [60, 66, 100]);
 }
+
+#[test]
+fn repeated_pauses_by_slow_steps_delay_each_step_by_a_bounded_time() {
+    let classes = [Class {
+        interval: Duration::from_mins(1),
+        ..Class::default()
+    }];
+    let mut pause = PauseWait::new(BootTime(0));
+    let mut steps = vec![11, 30, 31, 42, 61, 62, 73, 93];
+    steps.retain(|second| !pause.waits(&classes, BootTime(second * 1_000_000_000)));
+    assert_eq!(steps, [31, 62, 93]);
+}
