@@ -20,6 +20,19 @@ fn start<'a>(cluster: &'a Cluster, number: usize, config: &str) -> Daemon<'a> {
     cluster.start_by(heartprobe(), number, &config)
 }
 
+fn start_agent(cluster: &Cluster, folder: &Path, name: &str, address: &str) -> Process {
+    let (file, monitors) = (folder.join(name), cluster.addresses().join(", "));
+    let config = format!(
+        "host: {name}\nmonitors: [{monitors}]\nbeat_interval: 200ms\nsocket: off\n\
+         reflect: {{listen: ['{address}:4862']}}\n"
+    );
+    fs::write(&file, config).unwrap();
+    Process::start(
+        &cluster.net.fleet,
+        heartprobe().args(["agent", "--config.file"]).arg(file),
+    )
+}
+
 fn until(monitors: &[Daemon<'_>], host: &str, state: State) {
     for monitor in monitors {
         until_heard(monitor, 2);
@@ -126,18 +139,7 @@ fn new_monitor_learns_who_owned_a_reused_address() {
         let route = format!("route add 198.18.{number}.1 via 198.18.{number}.1 src {ADDRESS}");
         cluster.net.fleet.ip(&route);
     }
-    let agent = |name: &str| {
-        let (file, monitors) = (files.path().join(name), cluster.addresses().join(", "));
-        let config = format!(
-            "host: {name}\nmonitors: [{monitors}]\nbeat_interval: 200ms\nsocket: off\n\
-             reflect: {{listen: ['{ADDRESS}:4862']}}\n"
-        );
-        fs::write(&file, config).unwrap();
-        Process::start(
-            &cluster.net.fleet,
-            heartprobe().args(["agent", "--config.file"]).arg(file),
-        )
-    };
+    let agent = |name| start_agent(&cluster, files.path(), name, ADDRESS);
     let [db, web, alias] =
         ["db-1", "web-9", "www"].map(|name| format!("{{name: {name}, address: {ADDRESS}}}"));
     let config = format!(
@@ -181,4 +183,38 @@ fn new_monitor_learns_who_owned_a_reused_address() {
     new.until("it votes up", WITHIN, |scrape| {
         scrape.state("db-1") == Some(State::Up)
     });
+}
+
+#[test]
+fn shared_match_does_not_follow_a_host_to_its_standby() {
+    const OLD: &str = "198.19.1.1";
+    const STANDBY: &str = "198.19.1.2";
+    require_root!();
+    let (cluster, files) = (Cluster::new(3), folder());
+    let [original, _standby] = [("db-1", OLD), ("db-2", STANDBY)]
+        .map(|(name, address)| start_agent(&cluster, files.path(), name, address));
+    let config = |address: &str| {
+        let hosts = [("db-1", address), ("db-2", STANDBY), ("www", OLD)];
+        let groups = hosts.map(|(name, address)| {
+            format!("  - {{name: {name}, targets: [{{name: {name}, address: {address}}}]}}\n")
+        });
+        fleet(&[STANDBY]) + &groups.concat()
+    };
+    let monitors = [0, 1, 2].map(|number| start(&cluster, number, &config(OLD)));
+    for monitor in &monitors {
+        monitor.until("it knows db-1", WITHIN, |scrape| {
+            scrape.pongs("db-1") > Some(0)
+        });
+    }
+    drop(original);
+    until(&monitors, "db-1", State::Dead);
+    for (number, monitor) in monitors.iter().enumerate() {
+        monitor.configure(&configure(number, &cluster.addresses(), &config(STANDBY)));
+        monitor.reload_and_wait();
+        monitor.until("it accepts db-2", WITHIN, |scrape| {
+            scrape.missed("db-1") == Some(0)
+        });
+    }
+    until(&monitors, "db-1", State::Up);
+    monitors[0].holds("db-1", State::Up, 5);
 }

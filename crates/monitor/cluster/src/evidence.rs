@@ -26,6 +26,7 @@ const MAX_CHANGES: usize = 10 * MAX_KEYS;
 #[serde(rename_all = "snake_case")]
 pub enum Evidence {
     /// It used its own name before it fell silent, and another host is listed at its address.
+    /// The key also covers that address.
     NameMatched,
     /// The monitor gets answers, but nothing signed.
     Unsigned,
@@ -83,6 +84,15 @@ impl EvidenceBoard {
         all.filter(|(_, set)| set.contains(&(evidence, key)))
             .map(|(&monitor, _)| monitor)
             .collect()
+    }
+
+    /// Returns whether another monitor has this evidence.
+    pub fn has_peer_with(&self, evidence: Evidence, key: u64) -> bool {
+        let known = self.known();
+        known
+            .peers
+            .values()
+            .any(|set| set.contains(&(evidence, key)))
     }
 
     /// Returns the keys for which a peer has [`Evidence::NameMatched`], some of them repeatedly.

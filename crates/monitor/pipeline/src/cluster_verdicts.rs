@@ -222,36 +222,26 @@ impl ClusterVerdicts {
             .retain(|&number, _| self.agreement.key(number).is_some());
         self.vetoes
             .retain(|key| fleet.whole().find_key(key).is_some());
-        self.follow_names(fleet);
+        self.withheld
+            .retain(|&number, _| self.agreement.key(number).is_some());
+        self.matched_names.set_fleet(fleet.clone());
+        self.follow_names();
         new
     }
 
     /// Shares and learns the matched names at the addresses that a new fleet lists twice.
-    fn follow_names(&mut self, fleet: &Arc<Fleet>) {
+    fn follow_names(&mut self) {
         let (agreement, names) = (&self.agreement, &mut self.matched_names);
-        self.withheld
-            .retain(|&number, _| agreement.key(number).is_some());
-        names.set_fleet(fleet.clone(), |key| agreement.find(key).is_some());
         for &number in self.causes.keys() {
-            if let Some(key) = agreement.key(number) {
-                names.share(number, key, agreement.own_opinion(number));
-            }
+            names.share(number, agreement.own_opinion(number));
         }
-        self.learn_names();
-    }
-
-    fn learn_names(&mut self) {
-        for key in self.evidence.matched_names() {
-            if let Some(number) = self.agreement.find(key) {
-                self.matched_names.learn(number);
-            }
-        }
+        names.learn_all();
     }
 
     fn share_name(&mut self, number: u32) {
-        if let Some(key) = self.agreement.key(number) {
+        if self.agreement.key(number).is_some() {
             self.matched_names
-                .share(number, key, self.agreement.own_opinion(number));
+                .share(number, self.agreement.own_opinion(number));
         }
     }
 
@@ -385,8 +375,11 @@ impl ClusterVerdicts {
 
     /// Does the periodic work, and returns the numbers to judge again. See [`Agreement::expire`].
     pub fn expire(&mut self, now: Moment) -> Vec<u32> {
+        if self.matched_names.settles() {
+            self.follow_names();
+        }
         if self.evidence.take_new_names() {
-            self.learn_names();
+            self.matched_names.learn_all();
         }
         let mut changed = self.agreement.expire(now);
         changed.extend(self.review_withheld());

@@ -152,6 +152,11 @@ impl ProberHealth {
         });
     }
 
+    /// Returns whether all probers have taken over the fleet of this version, and readers see it.
+    pub fn has_settled(&self, version: u64) -> bool {
+        *self.settled.borrow() >= version
+    }
+
     /// Waits until all probers have taken over the fleet of this version, and readers see it.
     pub async fn until_settled(&self, version: u64) {
         // The sender lives as long as `self`.

@@ -24,6 +24,10 @@ pub(super) struct MatchedNames {
     observed: Arc<Observed>,
     board: Arc<EvidenceBoard>,
     fleet: Arc<Fleet>,
+    /// The targets whose match may be of an old address, until the probers have applied `fleet`.
+    moved: HashSet<TargetIndex>,
+    /// The subjects of `fleet`, by their keys.
+    subjects: HashMap<u64, Subject>,
     /// The keys whose match this monitor shares.
     shared: HashSet<u64>,
     /// The keys whose match came from a peer, each with the count of its host's pongs until then.
@@ -33,6 +37,7 @@ pub(super) struct MatchedNames {
 /// A target at an address with several names, or one of its services.
 #[derive(Clone, Copy)]
 struct Subject {
+    /// Covers the address, because a match says nothing about the host at another one.
     key: u64,
     target: TargetIndex,
     service: Option<ServiceIndex>,
@@ -47,45 +52,83 @@ impl MatchedNames {
             observed: live.observed.clone(),
             board: live.extensions.board(),
             fleet: Arc::default(),
+            moved: HashSet::new(),
+            subjects: HashMap::new(),
             shared: HashSet::new(),
             learned: HashMap::new(),
         }
     }
 
-    pub fn set_fleet(&mut self, fleet: Arc<Fleet>, has_key: impl Fn(u64) -> bool) {
+    pub fn set_fleet(&mut self, fleet: Arc<Fleet>) {
+        for (index, old) in self.fleet.iter() {
+            let new = fleet.target(index).and_then(|host| host.address);
+            if old.address.zip(new).is_some_and(|(old, new)| old != new) {
+                self.moved.insert(index);
+            }
+        }
         self.fleet = fleet;
-        self.learned.retain(|&key, _| has_key(key));
-        for key in self.shared.extract_if(|&key| !has_key(key)) {
-            self.board.set(Evidence::NameMatched, key, false);
+        let first_service = self.observed.target_states.capacity();
+        let services = (first_service..).take(self.fleet.services.len());
+        let rows = (0..self.fleet.targets.len() as u32).chain(services);
+        let subjects = rows.filter_map(|row| self.subject(row));
+        let subjects = subjects.map(|own| (own.key, own)).collect();
+        for (key, old) in std::mem::replace(&mut self.subjects, subjects) {
+            if self.subjects.contains_key(&key) {
+                continue;
+            }
+            if self.shared.remove(&key) {
+                self.board.set(Evidence::NameMatched, key, false);
+            }
+            // The prober runs ahead, so the match may have been learned after it applied the move.
+            if self.learned.remove(&key).is_some() && self.moved.contains(&old.target) {
+                self.set_matched(old, false);
+            }
         }
     }
 
+    /// Returns `true` once, when the probers have applied all moves.
+    pub fn settles(&mut self) -> bool {
+        let settles =
+            !self.moved.is_empty() && self.observed.probers.has_settled(self.fleet.version);
+        if settles {
+            self.moved = HashSet::new();
+        }
+        settles
+    }
+
     /// Shares the match of a row while this monitor's `vote` on it is not `up`.
-    pub fn share(&mut self, row: u32, key: u64, vote: State) {
-        let applies = !vote.is_up() && self.subject(row).is_some_and(|own| self.has_matched(own));
-        if applies && self.shared.insert(key) || !applies && self.shared.remove(&key) {
-            self.board.set(Evidence::NameMatched, key, applies);
+    pub fn share(&mut self, row: u32, vote: State) {
+        let Some(subject) = self.subject(row) else {
+            return;
+        };
+        let applies = !vote.is_up() && self.has_matched(subject);
+        let has_changed = if applies {
+            !self.moved.contains(&subject.target) && self.shared.insert(subject.key)
+        } else {
+            self.shared.remove(&subject.key)
+        };
+        if has_changed {
+            self.board.set(Evidence::NameMatched, subject.key, applies);
+        }
+    }
+
+    /// Takes over the matches of all peers.
+    pub fn learn_all(&mut self) {
+        for key in self.board.matched_names() {
+            if let Some(&subject) = self.subjects.get(&key) {
+                self.learn(subject);
+            }
         }
     }
 
     /// Takes over a peer's match. From then on, the prober refuses the other hosts at the address.
-    pub fn learn(&mut self, row: u32) {
-        let Some(subject) = self.subject(row).filter(|&own| !self.has_matched(own)) else {
-            return;
-        };
-        if self
-            .board
-            .monitors_with(Evidence::NameMatched, subject.key)
-            .len()
-            == 0
+    fn learn(&mut self, subject: Subject) {
+        if !self.has_matched(subject)
+            && self.board.has_peer_with(Evidence::NameMatched, subject.key)
         {
-            return;
+            self.set_matched(subject, true);
+            self.learned.insert(subject.key, self.pongs(subject));
         }
-        match subject.service {
-            Some(service) => self.observed.sessions.set_named(service, true),
-            None => self.observed.table.hosts()[subject.target].set_matched(true),
-        }
-        self.learned.insert(subject.key, self.pongs(subject));
     }
 
     /// Returns whether an opinion may rest on the messages of another host. Until this monitor
@@ -94,7 +137,7 @@ impl MatchedNames {
         let Some(subject) = self.subject(row) else {
             return false;
         };
-        self.learn(row);
+        self.learn(subject);
         if matches!(opinion, State::Pending | State::Dead | State::Unknown) {
             return false;
         }
@@ -137,9 +180,12 @@ impl MatchedNames {
             None => (TargetIndex(row), None),
         };
         let host = fleet.target(target)?;
-        let (ip, name) = (host.address?.ip(), short_identity(&host.host()));
+        let (address, name) = (host.address?, short_identity(&host.host()));
+        // Heartbeats do not depend on the probe's port.
+        let (ip, port) = (address.ip(), service.map_or(address.port(), |_| 0));
         addresses.contains(ip, name).then(|| Subject {
-            key: service_key.unwrap_or_else(|| fleet.key_of(host)),
+            key: service_key.unwrap_or_else(|| fleet.key_of(host))
+                ^ u64::from(short_identity(&format!("{ip} {port}"))),
             target,
             service,
             ip,
@@ -151,6 +197,13 @@ impl MatchedNames {
         match subject.service {
             Some(service) => self.observed.sessions.is_named(service),
             None => self.observed.table.hosts()[subject.target].has_matched(),
+        }
+    }
+
+    fn set_matched(&self, subject: Subject, has_matched: bool) {
+        match subject.service {
+            Some(service) => self.observed.sessions.set_named(service, has_matched),
+            None => self.observed.table.hosts()[subject.target].set_matched(has_matched),
         }
     }
 
