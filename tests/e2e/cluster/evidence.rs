@@ -10,6 +10,7 @@ use heartprobe_tests::{
     process::{Process, eventually},
     require_root,
     server::Server,
+    service::Service,
 };
 
 const WITHIN: Duration = Duration::from_secs(40);
@@ -217,4 +218,27 @@ fn shared_match_does_not_follow_a_host_to_its_standby() {
     }
     until(&monitors, "db-1", State::Up);
     monitors[0].holds("db-1", State::Up, 5);
+}
+
+#[test]
+fn host_does_not_page_between_two_heartbeats() {
+    const HOST: &str = "198.19.1.1";
+    require_root!("nft");
+    let (cluster, files) = (Cluster::new(3), folder());
+    let (hosts, file) = (&cluster.net.fleet, files.path().join("messages"));
+    let config = format!(
+        "{}    probe: icmp\n    services: [cron]\n    session_timeout: 3m\n{}",
+        fleet(&[HOST]),
+        actions(&file)
+    );
+    let monitors = [0, 1, 2].map(|number| start(&cluster, number, &config));
+    // Only the first monitor gets the heartbeats.
+    let service = Service::of(HOST, "cron").start(hosts);
+    monitors[0].until_service(HOST, "cron", State::Up, WITHIN);
+    service.stop();
+    until(&monitors, HOST, State::Up);
+    filter(hosts, "ip saddr != 198.18.0.1 ip protocol icmp drop");
+    until(&monitors, HOST, State::Critical);
+    monitors[0].holds(HOST, State::Critical, 40);
+    assert_eq!(fs::read_to_string(&file).unwrap_or_default(), "");
 }

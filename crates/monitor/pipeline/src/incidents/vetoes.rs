@@ -16,6 +16,9 @@ use crate::cluster_verdicts::{VetoBoard, VetoedHost};
 /// The time for votes and evidence to reach the other monitors.
 const EXCHANGE_TIME: Duration = Duration::from_secs(2);
 
+/// How long a heartbeat from before a veto counts, so that a daily service hides no outage.
+const MAX_BEAT_AGE: Duration = Duration::from_mins(2);
+
 /// The results of the last step.
 #[derive(Default)]
 pub struct UnsignedVetoes {
@@ -84,7 +87,10 @@ fn evidence_of(
     let answers = class.pinged && (opinion.is_up() || opinion == State::Zombie);
     let probe_fails = answers && reading.missed() >= class.policy.dead_after;
     let beats_arrive = reading.services().any(|service| {
-        service.verdict.state() == State::Up && service.beat_age().is_some_and(|beat| beat < age)
+        service.verdict.state() == State::Up
+            && service
+                .beat_age()
+                .is_some_and(|beat| beat < age.max(MAX_BEAT_AGE))
     });
     let is_signed = class.probe == Probe::Heartprobe && !probe_fails
         || beats_arrive && host.veto.is_against_silence();
