@@ -15,6 +15,8 @@ use heartprobe_tests::{
 
 const WITHIN: Duration = Duration::from_secs(40);
 const RACK: [&str; 4] = ["h1", "h2", "h3", "h4"];
+const RESETS: &str = "ip saddr 198.18.2.1 tcp dport 22 reject with tcp reset";
+const SILENCE: &str = "tcp dport 22 drop";
 
 fn start<'a>(cluster: &'a Cluster, number: usize, config: &str) -> Daemon<'a> {
     let config = configure(number, &cluster.addresses(), config);
@@ -59,8 +61,9 @@ fn actions(file: &Path) -> String {
     )
 }
 
-/// Breaks the rack with these firewall rules. The third monitor has its own probe.
-fn rack_pages(third_probe: &str, rules: &str, verdict: State, kind: &str) {
+/// Breaks the rack with these firewall rules. The third monitor has its own probe, and notices each
+/// rule before the next one applies.
+fn rack_pages(third_probe: &str, rules: &[&str], verdict: State, kind: &str) {
     let (cluster, files) = (Cluster::new(3), folder());
     let (hosts, file) = (&cluster.net.fleet, files.path().join("messages"));
     let _server = Server::start(hosts, "0.0.0.0:22", None);
@@ -81,25 +84,31 @@ fn rack_pages(third_probe: &str, rules: &str, verdict: State, kind: &str) {
             RACK.iter().all(|host| scrape.pongs(host) > Some(1))
         });
     }
+    // Until the third monitor votes `zombie`, the other two can make the hosts dead.
+    let may_die = verdict == State::Critical && rules.len() == 1;
     let expect = |expected: &str| {
-        let messages = || fs::read_to_string(&file).unwrap_or_default();
+        let messages = || {
+            let all = fs::read_to_string(&file).unwrap_or_default();
+            if may_die {
+                all.replace("restart\n", "")
+            } else {
+                all
+            }
+        };
         let _ = eventually(WITHIN, || messages().len() >= expected.len());
         assert_eq!(messages(), expected, "{}", monitors[0].log());
     };
     for host in RACK {
         until(&monitors, host, State::Up);
     }
-    if verdict == State::Critical {
-        // Until the third monitor votes `zombie`, the other two would make the hosts dead.
-        filter(
-            hosts,
-            "ip saddr 198.18.2.1 tcp dport 22 reject with tcp reset",
-        );
+    let (last, earlier) = rules.split_last().unwrap();
+    for rule in earlier {
+        filter(hosts, rule);
         monitors[2].until("it gets resets", WITHIN, |scrape| {
             RACK.iter().all(|host| scrape.missed(host) > Some(3))
         });
     }
-    filter(hosts, rules);
+    filter(hosts, last);
     expect(&format!("{kind}\n"));
     until(&monitors, RACK[0], verdict);
     // Longer than `resolve_after`.
@@ -114,10 +123,17 @@ fn resets_of_a_firewall_do_not_veto_the_page() {
     require_root!("nft");
     rack_pages(
         "tcp\n    port: 22",
-        "tcp dport 22 drop",
+        &[RESETS, SILENCE],
         State::Critical,
         "down",
     );
+}
+
+#[test]
+fn resets_that_begin_with_the_silence_page_once() {
+    require_root!("nft");
+    let rules = format!("{RESETS}; {SILENCE}");
+    rack_pages("tcp\n    port: 22", &[&rules], State::Critical, "down");
 }
 
 #[test]
@@ -125,7 +141,7 @@ fn older_kind_of_probe_does_not_veto_the_page() {
     require_root!("nft");
     rack_pages(
         "icmp",
-        "tcp dport 22 reject with tcp reset",
+        &["tcp dport 22 reject with tcp reset"],
         State::Up,
         "zombie",
     );

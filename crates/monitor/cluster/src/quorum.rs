@@ -179,8 +179,9 @@ impl VoteCount {
 
     /// Returns the verdict of the cluster on the target.
     ///
-    /// One monitor that gets answers, or whose witnesses do, keeps the host from being dead, so that
-    /// no action hits a live host. If these answers are unsigned, the host [pages](super::veto).
+    /// With the default quorum, one monitor that gets answers, or whose witnesses do, keeps the
+    /// host from being dead, so that no action hits a live host. If these answers are unsigned,
+    /// the host [pages](super::veto).
     /// Silence proves nothing by itself: it takes a quorum of the monitors that are to observe the target, not of those that are
     /// left.
     pub fn verdict(self, rules: VotingRules) -> State {
