@@ -128,6 +128,10 @@ struct Watch {
 /// Returns whether a rule with these severities reports an incident.
 pub fn covers(rule: &ActionRule, severities: &[Severity], incident: &Incident) -> bool {
     let (scope, headline) = (&rule.scope, &incident.headline);
+    // No host has failed, and a command may be a failover.
+    if headline.is_scaled_to_zero() && matches!(rule.action, Action::Command(_)) {
+        return false;
+    }
     // A fault of the monitor concerns the hosts of every team. A command may be a failover,
     // though, so it runs only for the hosts that it selects.
     if headline.kind == IncidentKind::Unwatched
@@ -422,6 +426,24 @@ mod tests {
         assert!(!runs(
             |rule| rule.scope.labels = [("rack".into(), "r7".into())].into()
         ));
+    }
+
+    #[test]
+    fn group_that_scales_to_zero_starts_no_command() {
+        use heartprobe_incidents::{Headline, IncidentScope, Rule};
+
+        for (hint, commands) in [("", 1), (Headline::SCALED_TO_ZERO, 0)] {
+            let (mut trial, mut page) = (Trial::new(), incident("a"));
+            page.headline = Headline {
+                scope: IncidentScope::Labels([("group".into(), "web".into())].into()),
+                rule: Rule::NoneUp,
+                total: 0,
+                cause: format!("no host is listed{hint}"),
+                ..page.headline
+            };
+            trial.board.publish(vec![page.into()], Vec::new());
+            assert_eq!(trial.run(30).len(), commands);
+        }
     }
 
     #[test]

@@ -104,6 +104,10 @@ pub struct Headline {
 }
 
 impl Headline {
+    /// Ends the cause of a group whose hosts were all healthy when they were removed. Keep these
+    /// words: they are stored, and older monitors pass a cause on, but would drop a new field.
+    pub const SCALED_TO_ZERO: &str = " (all left healthy; set min_up: 0 if that is normal)";
+
     /// Returns one that [`Locale::complete`](crate::text::Locale::complete) has yet to give an id.
     #[doc(hidden)]
     pub const fn draft(
@@ -190,6 +194,11 @@ impl Headline {
             }
             _ => None,
         }
+    }
+
+    /// Returns whether it reports a group without `min_up` whose hosts all left healthy.
+    pub fn is_scaled_to_zero(&self) -> bool {
+        self.short_group().is_some() && self.cause.ends_with(Self::SCALED_TO_ZERO)
     }
 
     /// Returns whether it is about one host.

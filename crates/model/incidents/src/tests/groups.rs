@@ -52,6 +52,38 @@ fn empty_group_pages_unless_it_may_be_empty() {
 }
 
 #[test]
+fn group_is_scaled_to_zero_only_if_its_hosts_left_healthy_and_it_has_no_minimum() {
+    let (fixed, emptied) = (with_ldap(0..30), 60 * MINUTE);
+    for (fleet, failing_host_left, expected) in [
+        (&fixed, None, true),
+        (&fixed, Some(emptied - 10 * MINUTE), true),
+        (&fixed, Some(emptied - MINUTE), false),
+        (&fixed, Some(emptied), false),
+        (&elastic(1), None, false),
+    ] {
+        let mut trial = Trial::new(fleet);
+        if let Some(left) = failing_host_left {
+            trial.kill([0], MINUTE);
+            trial.run_until(left).replay.set_fleet(&without(fleet, [0]));
+        }
+        trial
+            .run_until(emptied)
+            .replay
+            .set_fleet(&without(fleet, 0..30));
+        let (_, page) = trial.run_until(DAY).opened.last().unwrap();
+        assert_eq!(
+            [
+                page.headline.is_scaled_to_zero(),
+                page.summary.contains("min_up: 0")
+            ],
+            [expected; 2],
+            "{failing_host_left:?}: {}",
+            page.summary
+        );
+    }
+}
+
+#[test]
 fn last_host_of_a_pair_pages_at_once() {
     let mut trial = Trial::new(&with_ldap([1, 1_001]));
     trial.kill([1], MINUTE);

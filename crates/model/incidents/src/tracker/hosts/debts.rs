@@ -102,6 +102,18 @@ impl Debts {
         left.filter_map(|(&key, own)| Some((key, own.removed.as_deref()?)))
     }
 
+    /// Returns when each group last lost a failing host, by the key of the group.
+    pub fn last_failures(&self, clock: Clock) -> HashMap<u64, Clock> {
+        let mut groups: HashMap<_, Clock> = HashMap::default();
+        for own in self.0.values() {
+            if own.is_announced || own.removed.is_some() {
+                let last = groups.entry(own.group).or_default();
+                *last = own.left.unwrap_or(clock).max(*last);
+            }
+        }
+        groups
+    }
+
     /// Lets new hosts take the place of removed ones, the oldest first. `new` counts them by group.
     pub fn replace(&mut self, mut new: HashMap<&str, usize>) {
         let removed = self.0.values_mut().filter(|own| own.removed.is_some());

@@ -290,7 +290,7 @@ impl Hosts {
         }
     }
 
-    fn describe(&self, shortage: &Shortage) -> String {
+    fn describe(&self, shortage: &Shortage, is_scaled_to_zero: bool) -> String {
         let state = match self.contract.census[shortage.domain].listed() {
             0 => "no host is listed".to_owned(),
             listed => format!(
@@ -301,6 +301,7 @@ impl Hosts {
         };
         match shortage.group.min_up {
             Some(min) => format!("{state}, but min_up is {}", text::number(min.hosts)),
+            None if is_scaled_to_zero => state + Headline::SCALED_TO_ZERO,
             None => state,
         }
     }
@@ -326,7 +327,10 @@ impl Hosts {
             }
             let status = match shortage(open.headline()) {
                 Some(own) if own.due.is_some() => {
-                    let state = (needed(&own.group) - own.working, self.describe(own));
+                    let is_empty = self.contract.census[own.domain].listed() == 0;
+                    let detail =
+                        self.describe(own, is_empty && open.headline().is_scaled_to_zero());
+                    let state = (needed(&own.group) - own.working, detail);
                     open.is_changed |= state.1 != open.detail;
                     (open.weight, open.detail) = state;
                     Status::Failing

@@ -1,6 +1,6 @@
 //! The rules that page for a group in which too few hosts work.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{cell::LazyCell, collections::BTreeMap, time::Duration};
 
 use foldhash::HashMap;
 use heartprobe_fleet::Group;
@@ -10,13 +10,14 @@ use super::{Recipient, Shortage, labels_of};
 use crate::{
     Headline, IncidentKind, IncidentScope, Pattern, Rule,
     tracker::{
+        Clock,
         contract::Standing,
         hosts::{
             assign::{Assignment, Decision},
             group_of,
         },
         open::{OpenIncident, Subject},
-        thresholds::MAX_VERDICT_WAIT,
+        thresholds::{MAX_VERDICT_WAIT, NONE_UP},
     },
 };
 
@@ -126,10 +127,12 @@ impl Assignment<'_> {
                 .entry(group_of(self.fleet(), host))
                 .and_modify(|hosts| hosts.push(host));
         }
-        let drafts: Vec<_> = due
-            .iter()
-            .flat_map(|own| self.drafts_of(own, &listed[&*own.group.name]))
-            .collect();
+        let drafts: Vec<_> = {
+            let failures = LazyCell::new(|| self.hosts.inventory.debts.last_failures(self.now));
+            due.iter()
+                .flat_map(|own| self.drafts_of(own, &listed[&*own.group.name], &failures))
+                .collect()
+        };
         if !drafts.is_empty() {
             for draft in drafts {
                 self.ledger.create_distinct(draft);
@@ -138,7 +141,33 @@ impl Assignment<'_> {
         }
     }
 
-    fn drafts_of(&self, shortage: &Shortage, listed: &[TargetIndex]) -> Vec<Headline> {
+    /// Returns whether the hosts of a group all left healthy. Discovery may drop the hosts of one
+    /// outage in steps, so the `failures` of the minutes before the shortage count too.
+    fn has_left_healthy(
+        &self,
+        shortage: &Shortage,
+        listed: &[TargetIndex],
+        failures: &HashMap<u64, Clock>,
+    ) -> bool {
+        let (name, contract) = (&*shortage.group.name, &self.hosts.contract);
+        let began = contract
+            .groups
+            .none_up
+            .get(name)
+            .and_then(|own| own.since());
+        // New hosts may have been listed just before the page.
+        listed.iter().all(|&host| self.hosts.history(host).is_new())
+            && failures
+                .get(&Group::key(name))
+                .is_none_or(|&left| Some(left + NONE_UP) < began)
+    }
+
+    fn drafts_of(
+        &self,
+        shortage: &Shortage,
+        listed: &[TargetIndex],
+        failures: &HashMap<u64, Clock>,
+    ) -> Vec<Headline> {
         let (group, time) = (&shortage.group, self.step.time);
         let memory = self
             .hosts
@@ -164,8 +193,9 @@ impl Assignment<'_> {
         } else {
             memory.since.min(time)
         };
+        let has_left_healthy = self.has_left_healthy(shortage, listed, failures);
         let draft = |own: Recipient| Headline {
-            cause: self.hosts.describe(shortage),
+            cause: self.hosts.describe(shortage, has_left_healthy),
             labels: own.labels.into_iter().chain(labels_of(group)).collect(),
             rule: group.min_up.map_or(Rule::NoneUp, |_| Rule::MinUp),
             ..Headline::draft(
