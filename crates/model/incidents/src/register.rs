@@ -5,10 +5,10 @@
 
 mod journal;
 
-use std::{sync::Arc, time::Duration};
+use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use foldhash::HashSet;
-use heartprobe_fleet::{Fleet, Label, Target};
+use heartprobe_fleet::{Fleet, Label, Name, Target};
 use probe_common::{index::TargetIndex, siphash::identity};
 
 pub use self::journal::{Journal, RegisterState};
@@ -98,6 +98,8 @@ pub(crate) struct Match {
 enum By {
     Key,
     Mark(fn(&Marks) -> u64),
+    /// Like `Mark`, for the targets that have a name besides their address.
+    Name(fn(&Marks) -> u64),
     /// The key of a host that has since continued under another one.
     OldKey,
 }
@@ -108,12 +110,21 @@ const PASSES: [(By, Duration); 8] = [
     (By::Key, ADDRESS_REUSE),
     (By::Mark(|marks| marks.exact), ADDRESS_REUSE),
     (By::Key, Duration::MAX),
-    (By::Mark(|marks| marks.exact), Duration::MAX),
-    (By::Mark(|marks| marks.name), Duration::MAX),
+    (By::Name(|marks| marks.exact), Duration::MAX),
+    (By::Name(|marks| marks.name), Duration::MAX),
     (By::Mark(|marks| marks.endpoint), ADDRESS_REUSE),
     (By::Mark(|marks| marks.address), ADDRESS_REUSE),
     (By::OldKey, Duration::MAX),
 ];
+
+/// Returns whether the label of a target is more than an address, with a port or in a URL.
+fn is_named(target: &Target) -> bool {
+    match &target.name {
+        Name::Address => false,
+        Name::Given(name) => !name.contains("://") && target.host().parse::<IpAddr>().is_err(),
+        Name::Dns(_) | Name::Alias(_) => true,
+    }
+}
 
 /// The known hosts that are not listed.
 #[derive(Clone, Debug, Default)]
@@ -142,14 +153,16 @@ impl Register {
             if candidates.is_empty() || self.0.is_empty() {
                 break;
             }
+            let is_renamed = matches!(by, By::Mark(_) | By::Name(_));
             // Of several targets for one machine, the outage must be inherited, and not the excuse.
-            if matches!(by, By::Mark(_)) {
+            if is_renamed {
                 Arc::make_mut(&mut self.0).sort_by_key(|own| (!own.has_answered, !own.is_down));
             }
             let hash = |host| {
                 fleet.target(host).map_or(0, |target| match by {
                     By::Key | By::OldKey => fleet.key_of(target),
-                    By::Mark(mark) => mark(&Marks::of(target)),
+                    By::Name(_) if !is_named(target) => 0,
+                    By::Mark(mark) | By::Name(mark) => mark(&Marks::of(target)),
                 })
             };
             // The flag marks the taken ones, which stay in front of their equals.
@@ -162,7 +175,7 @@ impl Register {
                 let wanted = match by {
                     By::Key if entry.marks == Marks::default() => 0,
                     By::Key | By::OldKey => entry.key,
-                    By::Mark(mark) => mark(&entry.marks),
+                    By::Mark(mark) | By::Name(mark) => mark(&entry.marks),
                 };
                 if wanted == 0 || entry.age(clock) > max_age {
                     return true;
@@ -174,7 +187,6 @@ impl Register {
                     return true;
                 };
                 *is_taken = true;
-                let is_renamed = matches!(by, By::Mark(_));
                 matches.push(Match {
                     former_key: entry.key,
                     host: *host,

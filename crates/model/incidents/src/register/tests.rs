@@ -1,5 +1,3 @@
-use heartprobe_fleet::Name;
-
 use super::*;
 
 const LEFT: Duration = Duration::from_secs(1_000);
@@ -60,6 +58,35 @@ fn host_is_recognised_by_key_name_or_recent_address() {
             has_rested,
             "{group} {target} {seconds}"
         );
+    }
+}
+
+#[test]
+fn unnamed_host_is_recognised_in_another_group_for_two_minutes() {
+    let forms = [
+        "@192.0.2.1:4862",
+        "@192.0.2.1:80",
+        "192.0.2.1@192.0.2.1:7",
+        "192.0.2.1:80@192.0.2.1:80",
+        "http://192.0.2.1/@192.0.2.1:80",
+    ];
+    for old in forms {
+        let count = |group, new, seconds| {
+            recognise(
+                &mut removed(&fleet("web", &[old])),
+                &fleet(group, &[new]),
+                seconds,
+            )
+            .len()
+        };
+        for new in forms {
+            assert_eq!(
+                [count("db", new, 120), count("db", new, 121)],
+                [1, 0],
+                "{old} {new}"
+            );
+        }
+        assert_eq!(count("web", old, 3_600), 1, "{old}");
     }
 }
 

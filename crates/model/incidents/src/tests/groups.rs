@@ -2,13 +2,13 @@
 
 use std::{sync::Arc, time::Duration};
 
-use heartprobe_fleet::{Fleet, MinUp};
+use heartprobe_fleet::{Fleet, MinUp, Name};
 
 use super::{
     fleet::rack,
     messy::{DAY, MINUTE, Trial},
     paging::{pages, with_ldap},
-    routine::{changed, without},
+    routine::{changed, with_incident_after, without},
 };
 
 fn elastic(hosts: u32) -> Arc<Fleet> {
@@ -128,4 +128,25 @@ fn stale_inventory_notifies_of_growth_twice_an_hour() {
         .map(|(time, own)| (time / MINUTE, own.affected));
     assert_eq!(tickets.collect::<Vec<_>>(), [(15, 1), (45, 3)]);
     assert_eq!(trial.replay.open().len(), 1);
+}
+
+#[test]
+fn new_host_at_the_address_of_another_groups_dead_host_gets_its_time_to_boot() {
+    let [before, after] = [with_ldap(0..30), with_ldap(1..30)].map(|fleet| {
+        changed(&with_incident_after(&fleet, 2 * MINUTE), |fleet| {
+            fleet.targets[0].as_mut().unwrap().name = Name::Address;
+        })
+    });
+    for (gap, expected) in [(100, 1), (150, 0)] {
+        let mut trial = Trial::new(&before);
+        trial.kill([0], MINUTE);
+        trial
+            .run_until(2 * MINUTE)
+            .replay
+            .set_fleet(&without(&before, [0]));
+        trial.run_until(2 * MINUTE + gap).replay.set_fleet(&after);
+        // It is silent from its first ping on.
+        trial.fail([0], None, 2 * MINUTE + gap - 10, Some(3 * MINUTE));
+        assert_eq!(pages(&mut trial).len(), expected, "after {gap} s");
+    }
 }
