@@ -8,6 +8,7 @@ mod fleet;
 mod last_run;
 mod maintenance;
 mod number;
+mod restored;
 mod shared;
 mod shared_cause;
 mod unconfirmed;
@@ -47,7 +48,7 @@ use self::{
     deferred::DeferredDeaths, last_run::LastRun, maintenance::MaintenanceEvents,
     number::TargetOrService, shared::SharedVerdicts,
 };
-use super::{cluster_verdicts::ClusterVerdicts, restored::outweighs, suspects::Suspects};
+use super::{cluster_verdicts::ClusterVerdicts, suspects::Suspects};
 
 /// Messages for the publisher.
 pub enum PublisherMessage {
@@ -206,6 +207,8 @@ impl Publisher {
                             self.update_from_cluster(TargetOrService::Target(target), at);
                         }
                     } else if !self.keeps_restored(number, state, &cause) {
+                        let (state, cause) =
+                            self.resume_zombie(number, state).unwrap_or((state, cause));
                         self.judge(number, state, cause, at);
                         if service.is_some() {
                             self.judge_restored_host(target, at);
@@ -243,49 +246,6 @@ impl Publisher {
             }
         }
         self.finish();
-    }
-
-    /// Returns whether a verdict of the last run stays, although the prober has a first opinion now. A host that answers is still
-    /// a zombie while one of its services has not been heard since.
-    fn keeps_restored(&mut self, number: TargetOrService, opinion: State, cause: &Cause) -> bool {
-        let row = number.row(&self.live);
-        if !self.last_run.verdicts.has(row) {
-            return false;
-        }
-        let restored = self.state(number);
-        let stays = match number {
-            TargetOrService::Target(target) if opinion.is_up() => {
-                restored == State::Zombie && self.has_restored_service(target)
-            }
-            _ => outweighs(restored, opinion, cause),
-        };
-        if !stays {
-            self.last_run.verdicts.remove(row);
-        } else if opinion == State::Dead {
-            self.wait_for_end(number, cause.clone());
-        }
-        stays
-    }
-
-    fn has_restored_service(&self, target: TargetIndex) -> bool {
-        let mut services = self.fleet.services_of(target);
-        services.any(|(service, _)| {
-            self.last_run
-                .verdicts
-                .has(TargetOrService::Service(service).row(&self.live))
-        })
-    }
-
-    /// Judges a host at `at` that was only a zombie because of a service that has just been judged again.
-    fn judge_restored_host(&mut self, target: TargetIndex, at: Moment) {
-        let number = TargetOrService::Target(target);
-        let opinion = self.live.observed.target_states.opinion(target).state;
-        if self.last_run.verdicts.has(target.0)
-            && opinion.is_up()
-            && !self.keeps_restored(number, opinion, &Cause::Answers)
-        {
-            self.judge(number, opinion, Cause::Answers, at);
-        }
     }
 
     /// Records this monitor's new opinion. A host that answers remains a zombie while one of its services has an inherited `dead`

@@ -45,6 +45,8 @@ pub fn outweighs(restored: State, opinion: State, cause: &Cause) -> bool {
         State::Critical => {
             is_down && !cause.proves_life() && !matches!(cause, Cause::RestartAnnounced)
         }
+        // A zombie counts as alive, which a silent host behind a dead parent is not.
+        State::Unknown if restored == State::Zombie => !matches!(cause, Cause::Behind(_)),
         State::Unknown => is_down,
         State::Dead => restored == State::Unknown,
         _ => false,

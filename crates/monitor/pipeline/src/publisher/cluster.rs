@@ -47,7 +47,7 @@ impl Publisher {
         }
         self.suspects.end_restored(&self.live, &self.fleet);
         if self.cluster.is_none() {
-            return;
+            return self.end_unreachable_zombies(now);
         }
         let rows = self.last_run.verdicts.take();
         for &row in &rows {

@@ -1,11 +1,15 @@
 //! What the publisher takes over from the last run, until this one has seen enough.
 
-use std::{collections::HashMap, time::Duration};
+use std::{
+    collections::{BTreeMap, HashMap},
+    time::Duration,
+};
 
 use heartprobe_live::events::{Event, Subject, restates};
 use heartprobe_os::clock;
 use heartprobe_time::Moment;
-use heartprobe_verdicts::verdict::State;
+use heartprobe_verdicts::{cause::Cause, verdict::State};
+use probe_common::index::TargetIndex;
 
 use crate::restored::RestoredVerdicts;
 
@@ -20,6 +24,8 @@ const RESHARDING: Duration = Duration::from_mins(2);
 pub(super) struct LastRun {
     /// The verdicts that have not been judged again.
     pub verdicts: RestoredVerdicts,
+    /// The restored zombies that a lone monitor cannot probe, each with the reason.
+    pub unreachable_zombies: BTreeMap<TargetIndex, Cause>,
     /// The targets and services that were not up at the end of the history, and have not been judged since.
     pub unwell: HashMap<Subject, State>,
     /// The same for the verdicts on the whole fleet of a sharded cluster, which are not restored.

@@ -1,0 +1,61 @@
+use super::*;
+
+#[test]
+fn restored_zombie_is_unknown_while_it_is_cut_off_and_up_only_with_its_service() {
+    let (target, service) = (TargetIndex(0), ServiceIndex(0));
+    let host = TargetOrService::Target(target);
+    let hear = |publisher: &mut Publisher, service: Option<ServiceIndex>, state, cause| {
+        if service.is_none() {
+            let states = &publisher.live.observed.target_states;
+            states.set(
+                target,
+                PingState::in_state(state),
+                Opinion { state, beats: None },
+            );
+        }
+        publisher.publish(vec![Report::Opinion {
+            target,
+            service,
+            state,
+            cause,
+            at: Moment(2),
+        }]);
+        publisher.state(host)
+    };
+    for (cause, during_grace) in [
+        (Cause::Behind("tor".into()), State::Unknown),
+        (Cause::PingsUnsent, State::Zombie),
+    ] {
+        let live = Live::new(Table::in_memory(2).unwrap().into(), 1, 1);
+        let restored = |state| Verdict::new(state, &Cause::SessionEnded, Moment(1));
+        live.published.verdicts.set(target, restored(State::Zombie));
+        live.published
+            .service_verdicts
+            .set(service, restored(State::Dead));
+        let publisher = &mut Publisher::new(live.into(), Arc::default());
+        let mut fleet = Arc::unwrap_or_clone(fleet([Some("db-1".into())].into_iter()));
+        fleet.services = vec![Some(Service {
+            target,
+            name: "shipper".into(),
+            identity: [0, 1],
+            policy: SessionPolicy {
+                timeout: 0,
+                interval: 0,
+                critical_after: 2,
+            },
+        })];
+        publisher.publish(vec![Report::Fleet(fleet.into())]);
+
+        assert_eq!(hear(publisher, None, State::Unknown, cause), during_grace);
+        publisher.end_restored(publisher.last_run.until);
+        assert_eq!(publisher.state(host), State::Unknown);
+        assert_eq!(
+            hear(publisher, None, State::Up, Cause::Answers),
+            State::Zombie
+        );
+        assert_eq!(
+            hear(publisher, Some(service), State::Up, Cause::Beats),
+            State::Up
+        );
+    }
+}
