@@ -2,6 +2,7 @@
 
 use std::{
     collections::BTreeMap,
+    ops::Range,
     path::{Path, PathBuf},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::{SystemTime, UNIX_EPOCH},
@@ -25,7 +26,12 @@ pub struct FileMetrics {
     known: Mutex<BTreeMap<ListId, KnownList>>,
     problems: Mutex<ListProblems>,
     empty_groups: Mutex<BTreeMap<String, String>>,
+    /// By the group and the number of the source.
+    emptied: Mutex<BTreeMap<(String, u64), Vec<EmptiedList>>>,
 }
+
+/// When a list lost all its targets, and its location.
+type EmptiedList = (SystemTime, String);
 
 /// A group, and a list of its targets.
 pub type ListId = (String, PathBuf);
@@ -93,6 +99,7 @@ impl FileMetrics {
             known: Mutex::default(),
             problems: Mutex::default(),
             empty_groups: Mutex::default(),
+            emptied: Mutex::default(),
         }
     }
 
@@ -179,6 +186,27 @@ impl FileMetrics {
     /// Returns the groups that have sources but no targets, each with the reason.
     pub fn empty_groups(&self) -> BTreeMap<String, String> {
         lock(&self.empty_groups).clone()
+    }
+
+    /// Sets the lists of a source that have lost all their targets.
+    pub fn set_emptied(&self, group: &str, source: u64, lists: Vec<EmptiedList>) {
+        let (mut all, id) = (lock(&self.emptied), (group.to_owned(), source));
+        if lists.is_empty() {
+            all.remove(&id);
+        } else {
+            all.insert(id, lists);
+        }
+    }
+
+    /// Returns the lists that lost all their targets within a `period`, by group.
+    pub fn emptied(&self, period: &Range<SystemTime>) -> BTreeMap<String, Vec<EmptiedList>> {
+        let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for ((group, _), lists) in lock(&self.emptied).iter() {
+            for list in lists.iter().filter(|(since, _)| period.contains(since)) {
+                groups.entry(group.clone()).or_default().push(list.clone());
+            }
+        }
+        groups
     }
 
     /// Returns how each list was read.

@@ -149,3 +149,37 @@ fn each_group_without_its_targets_gets_a_ticket_that_holds_no_secret() {
     daemon.write("web.json", one);
     pager.until(&["end warning unwatched=empty", "group web"]);
 }
+
+#[test]
+fn emptied_file_of_a_site_gets_a_ticket_despite_a_restart() {
+    require_root!();
+    let (net, files) = (Net::new(), folder());
+    let pager = Pager::start(&[&net.monitor]);
+    let lon = r#"[{"targets": ["198.19.2.1"]}]"#;
+    for (site, list) in [
+        ("ams", "[]"),
+        ("fra", r#"[{"targets": ["198.19.1.1"]}]"#),
+        ("lon", lon),
+    ] {
+        fs::write(files.path().join(format!("site-{site}.json")), list).unwrap();
+    }
+    let config = format!(
+        "{PAGER}{DEFAULTS}groups:
+- {{name: web, probe: icmp, file_sd_configs: [{{files: ['site-*.json']}}]}}
+- {{name: spot, probe: icmp, min_up: 1, file_sd_configs: [{{files: ['site-*.json']}}]}}
+"
+    );
+    let daemon = Daemon::run_in(files, &net.monitor, &config);
+    daemon.until_targets(4, "up", WITHIN);
+    daemon.write("site-lon.json", "[]");
+    daemon.until_targets(2, "up", WITHIN);
+    let daemon = daemon.restart(Signal::TERM);
+    pager.until(&[
+        "start warning unwatched=empty: group web has lost",
+        "site-lon.json",
+    ]);
+    daemon.write("site-lon.json", lon);
+    pager.until(&["end warning unwatched=empty"]);
+    assert_eq!(pager.with("start").len(), 1, "{:#?}", pager.with(""));
+    assert_eq!(pager.with("more)"), [""; 0]);
+}

@@ -144,6 +144,7 @@ impl Files {
             metrics: self.metrics.clone(),
             saved: self.saved.clone(),
             known: BTreeMap::new(),
+            emptied: None,
             is_complete: false,
         };
         self.listings.send_if_modified(|listings| {

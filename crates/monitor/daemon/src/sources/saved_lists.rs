@@ -17,6 +17,8 @@ use heartprobe_storage::{
 };
 use ring::digest::{SHA256, digest};
 
+use super::emptied::EmptiedLists;
+
 const MESSAGES: Messages = Messages {
     failure: "cannot save lists of targets in",
     advice: "one that is invalid after a restart has no targets. Choose another folder with --storage.path",
@@ -61,11 +63,26 @@ impl SavedLists {
         self.failures.record(&self.folder, &replace(&file, text));
     }
 
+    /// Returns which lists of a source had targets in the last run. Damage costs only a ticket.
+    pub fn read_emptied(&self, source: &TargetSource) -> EmptiedLists {
+        let json = fs::read(self.folder.join(emptied_name(source))).unwrap_or_default();
+        serde_json::from_slice(&json).unwrap_or_default()
+    }
+
+    /// Saves what [`Self::read_emptied`] returns.
+    pub fn save_emptied(&self, source: &TargetSource, lists: &EmptiedLists) {
+        let file = self.folder.join(emptied_name(source));
+        let json = serde_json::to_vec(lists).map_err(Into::into);
+        self.failures
+            .record(&self.folder, &json.and_then(|json| replace(&file, &json)));
+    }
+
     /// Removes the saved lists of a source, except `lists`. A file that is deleted and later recreated must not bring back its
     /// old targets.
     pub fn keep(&self, source: &TargetSource, lists: &[PathBuf]) {
         let of_source = source_name(source);
-        let kept: HashSet<_> = lists.iter().map(|list| list_name(source, list)).collect();
+        let kept = lists.iter().map(|list| list_name(source, list));
+        let kept: HashSet<_> = kept.chain([emptied_name(source)]).collect();
         self.remove(|name| name.starts_with(&of_source) && !kept.contains(name));
     }
 
@@ -86,6 +103,10 @@ impl SavedLists {
 
 fn source_name(source: &TargetSource) -> String {
     hash(&source.id())
+}
+
+fn emptied_name(source: &TargetSource) -> String {
+    format!("{}.emptied", source_name(source))
 }
 
 fn list_name(source: &TargetSource, list: &Path) -> String {

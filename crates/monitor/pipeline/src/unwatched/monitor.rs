@@ -1,8 +1,12 @@
 //! Finds the faults of the monitors themselves: one finding for each, whichever monitors have it.
 
-use std::collections::BTreeMap;
+use std::{
+    collections::BTreeMap,
+    time::{Duration, SystemTime},
+};
 
 use heartprobe_cluster::faults::{Fault, FaultSource, FaultSubject, Faults};
+use heartprobe_fleet::Group;
 use heartprobe_incidents::{Finding, IncidentKind, Severity};
 use heartprobe_live::snapshot::Live;
 use heartprobe_metrics::{ListId, MonitorMetrics, ReadResult, Unfit, place::place_of};
@@ -10,6 +14,9 @@ use heartprobe_os::supervisor;
 use heartprobe_time::Moment;
 
 use super::tickets;
+
+/// How long an emptied list is reported. It may have been emptied on purpose, and for good.
+const EMPTIED_TIME: Duration = Duration::from_hours(1);
 
 pub fn findings(live: &Live, metrics: &MonitorMetrics, now: Moment, time: u64) -> Vec<Finding> {
     let faults = live.extensions.board::<Faults>();
@@ -20,7 +27,13 @@ pub fn findings(live: &Live, metrics: &MonitorMetrics, now: Moment, time: u64) -
     faults.set(FaultSource::Reload, reload);
     let lists = metrics.files.all();
     faults.set_each(FaultSource::Discovery, discovery(metrics, &lists));
-    faults.set_each(FaultSource::EmptyGroup, empty_groups(metrics, &lists));
+    let mut empty = empty_groups(metrics, &lists);
+    empty.extend(emptied_lists(
+        metrics,
+        &live.fleet.load().whole().groups,
+        SystemTime::now(),
+    ));
+    faults.set_each(FaultSource::EmptyGroup, empty);
     faults.set(FaultSource::Overload, overload(metrics));
     let threads = supervisor::failures(now);
     faults.set(
@@ -110,6 +123,32 @@ fn empty_groups(metrics: &MonitorMetrics, lists: &Lists) -> BTreeMap<FaultSubjec
     faults.collect()
 }
 
+/// Leaves out elastic groups, and the empty groups, which already have an incident.
+fn emptied_lists(
+    metrics: &MonitorMetrics,
+    groups: &[Group],
+    now: SystemTime,
+) -> BTreeMap<FaultSubject, String> {
+    // The clock may have been set back.
+    let mut emptied = metrics
+        .files
+        .emptied(&(now - EMPTIED_TIME..now + EMPTIED_TIME));
+    let empty = metrics.files.empty_groups();
+    let fixed = groups
+        .iter()
+        .filter(|own| !own.gone && own.min_up.is_none() && !empty.contains_key(&*own.name));
+    let faults = fixed.filter_map(|Group { name, .. }| {
+        let mut lists = emptied.remove(&**name)?;
+        lists.sort();
+        let subject = FaultSubject {
+            id: format!("{name}/source"),
+            title: format!("group {name} has lost all targets of a source"),
+        };
+        Some((subject, first_of(lists.into_iter().rev().map(|own| own.1))?))
+    });
+    faults.collect()
+}
+
 fn overload(metrics: &MonitorMetrics) -> Option<String> {
     let what = if metrics.fitness.has(Unfit::ReceiveOverflow) {
         "a full buffer drops replies"
@@ -121,4 +160,30 @@ fn overload(metrics: &MonitorMetrics) -> Option<String> {
     Some(format!(
         "{what}, so outages are found late, and actions other than messages are suspended"
     ))
+}
+
+#[test]
+fn newest_emptied_list_is_named_for_an_hour_unless_its_group_is_elastic_or_empty() {
+    let metrics = MonitorMetrics::default();
+    let at = |minute| SystemTime::UNIX_EPOCH + Duration::from_mins(minute);
+    let mut groups = ["web", "spot", "db"].map(Group::named);
+    groups[1].min_up = Some(heartprobe_fleet::MinUp {
+        hosts: 1,
+        after: Duration::ZERO,
+    });
+    metrics
+        .files
+        .set_empty_groups([("db".into(), String::new())].into());
+    for Group { name, .. } in &groups {
+        metrics
+            .files
+            .set_emptied(name, 0, vec![(at(100), "lon.json".into())]);
+        metrics
+            .files
+            .set_emptied(name, 1, vec![(at(110), "fra.json".into())]);
+    }
+    let texts = |minute| Vec::from_iter(emptied_lists(&metrics, &groups, at(minute)).into_values());
+    assert_eq!(texts(159), ["fra.json (and 1 more)"]);
+    assert_eq!(texts(161), ["fra.json"]);
+    assert_eq!(texts(171), [""; 0]);
 }

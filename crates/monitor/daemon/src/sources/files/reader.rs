@@ -7,7 +7,7 @@ use std::{
         Arc, Mutex,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
-    time::{Duration, Instant},
+    time::{Duration, Instant, SystemTime},
 };
 
 use heartprobe_config::{Listing, TargetLists, TargetSource};
@@ -24,7 +24,7 @@ use ring::digest::{Digest, SHA256, digest};
 use tokio::sync::watch;
 
 use super::{Listings, ReadProgress, SourceState, lock};
-use crate::sources::saved_lists::SavedLists;
+use crate::sources::{emptied::EmptiedLists, saved_lists::SavedLists};
 
 /// How long changes are collected before files are read: an editor may remove a file before it writes the new one.
 const DEBOUNCE: Duration = Duration::from_millis(100);
@@ -42,6 +42,8 @@ pub(super) struct Reader {
     pub(super) metrics: Arc<MonitorMetrics>,
     pub(super) saved: SavedLists,
     pub(super) known: BTreeMap<PathBuf, FileState>,
+    /// `None` until the first targets are delivered, which do not wait for the storage folder.
+    pub(super) emptied: Option<EmptiedLists>,
     /// See [`ReadProgress::Complete`].
     pub(super) is_complete: bool,
 }
@@ -112,6 +114,9 @@ impl Reader {
         }
         let wanted = lock(&self.wanted).clone();
         self.set_files(&wanted, &[]);
+        self.metrics
+            .files
+            .set_emptied(wanted.group(), self.id, Vec::new());
     }
 
     /// Sets which files there are, and forgets those that are gone.
@@ -166,9 +171,30 @@ impl Reader {
         self.is_complete |= self.known.values().all(|file| file.listing.is_some());
         self.deliver();
         // Targets do not wait for the disk.
+        self.report_emptied(wanted);
         self.saved.keep(wanted, &files);
         for (file, text) in new {
             self.saved.save(wanted, &file, &text);
+        }
+    }
+
+    /// Reports and saves which lists have lost all their targets.
+    fn report_emptied(&mut self, wanted: &TargetSource) {
+        let lists = self.known.iter().map(|(file, known)| {
+            (
+                file.display().to_string(),
+                known.listing.as_deref().map(Listing::count),
+            )
+        });
+        let emptied = self
+            .emptied
+            .get_or_insert_with(|| self.saved.read_emptied(wanted));
+        let is_changed = emptied.update(lists.collect(), SystemTime::now());
+        self.metrics
+            .files
+            .set_emptied(wanted.group(), self.id, emptied.times());
+        if is_changed {
+            self.saved.save_emptied(wanted, emptied);
         }
     }
 
