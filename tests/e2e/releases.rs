@@ -6,3 +6,4 @@ mod rolling_upgrade;
 mod storage_0_2_0;
 mod storage_0_3_0;
 mod storage_0_4_0;
+mod storage_0_5_0;

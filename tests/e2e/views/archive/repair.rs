@@ -39,6 +39,12 @@ fn archive_of_0_4_0_is_migrated_and_repaired_after_a_restore() {
     assert_migrated_and_repaired(include_str!("archive-0.4.0.sql"));
 }
 
+#[test]
+fn archive_of_0_5_0_is_migrated_and_repaired_after_a_restore() {
+    require_root!("postgres");
+    assert_migrated_and_repaired(include_str!("archive-0.5.0.sql"));
+}
+
 fn assert_migrated_and_repaired(dump: &str) {
     let (net, files) = (Net::new(), folder());
     let database = Postgres::start(&net.fleet, ADDRESS);
