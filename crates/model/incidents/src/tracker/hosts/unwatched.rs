@@ -41,10 +41,16 @@ impl Assignment<'_> {
         }
         let mut draft = self.draft(&own);
         let cause = draft.service.take().unwrap_or_default();
-        // Release 0.4.0 announces this ticket as a finding, without a pattern.
+        // Peers call these hosts unannounced until they have a ticket, which prevents an earlier
+        // adoption. Release 0.4.0 announces this ticket as a finding, without a pattern.
         let is_same_ticket = |offer: &Headline| {
+            let is_covered = |&host: &TargetIndex| {
+                self.hosts.reaches(offer, host) && self.hosts.has_labels(offer, host)
+            };
             draft.pattern == Pattern::NeverAnswered
-                && (offer.severity, offer.rule) == (draft.severity, Rule::Immediate)
+                && offer.severity == draft.severity
+                && (offer.rule == Rule::Immediate
+                    || offer.rule == Rule::NeverAnswered && own.hosts.iter().all(is_covered))
                 && offer.scope.unwatched_cause() == Some(&cause)
         };
         if let Some(at) = self.ledger.adopt(is_same_ticket) {
