@@ -52,8 +52,12 @@ impl Version {
 
     /// 0.2.0 lacks the archive, incidents of certificates, and the command `incidents ID`.
     fn is_0_2_0(self) -> bool {
+        self.is("0.2.0")
+    }
+
+    fn is(self, number: &str) -> bool {
         let printed = self.program().arg("--version").output().unwrap().stdout;
-        printed.starts_with(b"heartprobe 0.2.0")
+        printed.starts_with(format!("heartprobe {number}").as_bytes())
     }
 }
 
@@ -321,11 +325,12 @@ fn upgrade_and_rollback_during_an_outage_repeat_and_hide_nothing() {
         trial.until_archived(dead.len(), 0);
     }
     trial.assert_no_complaint();
+    let mut done = trial.fleet.actions();
+    if Version::Old.is("0.5.0") {
+        // Each monitor of that release opens its own numbered ticket, and files it when it leads.
+        let is_ticket = |line: &str| line.starts_with("start unwatched=unreachable");
+        done.dedup_by(|next, first| is_ticket(first) && is_ticket(next) && next != first);
+    }
     // Each expected action has been seen, so any further one is a repetition or is wrong.
-    assert_eq!(
-        trial.fleet.actions().len(),
-        trial.actions.len(),
-        "{}",
-        trial.logs()
-    );
+    assert_eq!(done.len(), trial.actions.len(), "{}", trial.logs());
 }
