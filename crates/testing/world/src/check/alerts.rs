@@ -78,9 +78,10 @@ impl Alert<'_> {
     pub fn may_have_symptom(&self, facts: &Facts) -> Set {
         match &*self.notice.kind {
             _ if self.is_about_a_group() => {
-                facts.maybe_unwell() | !facts.listed_everywhere | self.moved(facts)
+                facts.maybe_failing() | !facts.listed_everywhere | self.moved(facts)
             }
             "down" => facts.maybe_down,
+            "zombie" | "service" | "unwatched" => facts.maybe_failing(),
             _ => facts.maybe_unwell(),
         }
     }

@@ -4,7 +4,7 @@
 use super::{
     DETECTION, MINUTE,
     alerts::Alert,
-    truth::{Facts, Truth},
+    truth::{Facts, Truth, before},
 };
 use crate::{
     fleet::{IN_GROUP, Set},
@@ -30,13 +30,20 @@ pub fn hosts(truth: &Truth<'_>, alerts: &[Alert<'_>]) -> Vec<Set> {
         pages.sort_unstable();
         for group in IN_GROUP.into_iter().chain([spare]) {
             let own = pages.iter().filter(|(_, hosts)| hosts & group != 0);
+            let of_silent_hosts = own.clone().filter(|&&(time, hosts)| {
+                let dead = truth.always(before(time, DETECTION), |own| {
+                    own.dead & !own.maybe_hidden()
+                });
+                hosts & group & !dead != 0
+            });
+            let of_silent_hosts: Vec<_> = of_silent_hosts.map(|&(time, _)| time).collect();
             let times: Vec<_> = own.map(|&(time, _)| time).collect();
             for run in times
                 .windows(PAGES)
                 .filter(|run| run[PAGES - 1] <= run[0] + PAGES_WITHIN)
             {
                 let start = run[PAGES - 1];
-                for now in start..end(truth, group, start, &times) {
+                for now in start..end(truth, group, start, &of_silent_hosts) {
                     waiting[now as usize] |= if is_unwatched {
                         group & truth.at(now).maybe_unwatched
                     } else {

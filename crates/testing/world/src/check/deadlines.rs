@@ -186,7 +186,11 @@ impl Subject {
         };
         let notice = alert.notice;
         let is_half = notice.rule.starts_with("half") || 2 * notice.affected >= notice.total;
-        let is_of_parent = truth.scenario.settings.monitors > 1 && alert.scope & *SWITCHES != 0;
+        let is_of_parent = truth.scenario.settings.monitors > 1
+            && alert.scope
+                & *SWITCHES
+                & truth.ever(before(alert.written, DETECTION), |own| own.maybe_down)
+                != 0;
         let latecomer = if alert.scope.count_ones() > 1 && (is_half || is_of_parent) {
             LATECOMER
         } else {

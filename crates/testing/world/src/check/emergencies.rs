@@ -49,7 +49,12 @@ fn check_domain(truth: &Truth<'_>, unannounced: &[Set], domain: Set) -> Option<V
             let working = domain & facts.listed_anywhere & !dead & !waiting;
             let is_last =
                 is_group && working == 0 && (members & facts.listed_everywhere).count_ones() > 1;
-            is_lost || is_last || waiting.count_ones() >= working.count_ones().max(min_hosts)
+            is_lost
+                || is_last
+                || waiting.count_ones()
+                    >= (working & !facts.in_maintenance)
+                        .count_ones()
+                        .max(min_hosts)
         };
         overdue = if waiting != 0 && is_emergency() {
             overdue + 1

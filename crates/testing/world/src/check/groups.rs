@@ -73,7 +73,7 @@ fn check_min_up_page(truth: &Truth<'_>, alert: &Alert<'_>) -> Option<Violation> 
         .settings
         .min_up
         .filter(|_| alert.notice.rule == "min_up")?;
-    let missing = |own: &Facts| own.maybe_unwell() | !own.listed_everywhere | own.moved;
+    let missing = |own: &Facts| own.maybe_failing() | !own.listed_everywhere | own.moved;
     let working =
         (IN_GROUP[min_up.group] & !truth.believed(alert.written, DETECTION, missing)).count_ones();
     (working >= min_up.hosts).then(|| {

@@ -47,10 +47,13 @@ fn has_no_new_host(truth: &Truth<'_>, earlier: &[&Alert<'_>], alert: &Alert<'_>)
     if alert.notice.rule == "still_down" {
         return false;
     }
-    let alike = earlier
+    let mut alike = earlier
         .iter()
+        .copied()
         .filter(|own| own.written < alert.written && has_same_symptom(own, alert));
-    let paged = alike.fold(0, |all, own| all | own.unresolved(truth, alert.written));
+    let paged = alike
+        .clone()
+        .fold(0, |all, own| all | own.unresolved(truth, alert.written));
     // A page for hosts that have moved on says nothing about the group that they have left.
     let left = if alert.is_about_a_group() {
         alert.moved(truth.at(alert.written))
@@ -59,7 +62,18 @@ fn has_no_new_host(truth: &Truth<'_>, earlier: &[&Alert<'_>], alert: &Alert<'_>)
     };
     let suspects = alert.suspects(truth);
     // A zombie pages again for each further service.
-    alert.notice.kind != "zombie" && suspects != 0 && suspects & (left | !paged) == 0
+    let has_further_service = |own: &Alert<'_>| {
+        let old = truth.at(own.written.saturating_sub(DETECTION / 2)).stopped;
+        truth.during(own.written..=alert.written).any(|facts| {
+            let stopped = facts.stopped.iter().zip(old);
+            stopped.fold(facts.misnamed | facts.replaced, |all, (new, old)| {
+                all | new & !old
+            }) & suspects
+                != 0
+        })
+    };
+    let is_news = alert.notice.kind == "zombie" && alike.any(has_further_service);
+    !is_news && suspects != 0 && suspects & (left | !paged) == 0
 }
 
 fn has_same_symptom(one: &Alert<'_>, other: &Alert<'_>) -> bool {

@@ -108,6 +108,23 @@ fn half_of_a_group_must_page_even_if_it_dies_in_steps() {
 }
 
 #[test]
+fn last_host_of_a_group_must_page_at_once() {
+    let played = "incident_after=02:00 resolve_after=00:30\n00:40 power-off ldap-1 for=04:00";
+    let judged = format!("{played}\n03:30 power-off ldap-2 for=01:00");
+    assert_breaks(played, &judged, &[Promise::EmergencyPages]);
+}
+
+#[test]
+fn relapse_of_a_zombie_must_not_page() {
+    let faults = "00:40 stop-sidecars db-1 for=00:40 times=2 gap=00:40";
+    assert_breaks(
+        &format!("resolve_after=00:10\n{faults}"),
+        &format!("resolve_after=05:00\n{faults}"),
+        &[Promise::FewPages],
+    );
+}
+
+#[test]
 fn backoff_must_end_after_ten_quiet_minutes() {
     let judged = include_str!("../../timelines/alone/backoff-ends.txt");
     let (three_deaths, _) = judged.split_once("12:45").unwrap();

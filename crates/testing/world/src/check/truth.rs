@@ -33,7 +33,9 @@ pub struct Facts {
     pub unrouted: Set,
     /// The hosts that a correct cluster may be unable to judge.
     pub maybe_unwatched: Set,
-    /// The hosts whose replies or heartbeats some monitor misses.
+    /// The hosts whose heartbeats carry another name than some monitor lists.
+    pub misnamed: Set,
+    /// The hosts whose replies some monitor misses.
     pub disputed: Set,
     /// Those of them that page all the same, because only a minority gets unsigned answers.
     pub outvoted: Set,
@@ -80,8 +82,13 @@ impl Facts {
 
     /// Returns the hosts that may have any symptom.
     pub fn maybe_unwell(&self) -> Set {
+        self.maybe_failing() | self.disputed
+    }
+
+    /// Returns the hosts that may have an outage, or a service that has one.
+    pub fn maybe_failing(&self) -> Set {
         self.stopped.iter().fold(
-            self.maybe_down | self.maybe_unwatched | self.disputed,
+            self.maybe_down | self.maybe_unwatched | self.misnamed,
             |all, own| all | own,
         )
     }
@@ -120,7 +127,8 @@ impl<'a> Truth<'a> {
             facts.dead &= !facts.restarting;
             known &= !facts.unrecognised;
             let settings = scenario.settings;
-            matched &= known & !facts.relisted;
+            // Monitors share their matches, so a sound majority makes up for a lost disk.
+            matched &= !facts.relisted & if facts.has_sound_majority { ALL } else { known };
             if facts.is_disturbed {
                 // A restart keeps only the matches of dead hosts, and a new observer has none.
                 let dead = truth.always(before(now, DETECTION), |own| own.dead);
@@ -290,7 +298,8 @@ fn facts(scenario: &Scenario, now: Seconds, recent: &[State]) -> Facts {
         } else {
             ALL
         },
-        disputed: votes.disputed | misnamed & *DATABASES,
+        disputed: votes.disputed,
+        misnamed: misnamed & *DATABASES,
         outvoted: votes.must_page & !masked,
         replaced: replaced_by(ALL),
         stopped: state.stopped,
