@@ -14,7 +14,7 @@ use hickory_resolver::{
     Resolver, TokioResolver,
     config::{NameServerConfig, ResolveHosts, ResolverConfig},
     net::{NetError, runtime::TokioRuntimeProvider},
-    proto::rr::Name,
+    proto::{op::ResponseCode, rr::Name},
 };
 use tokio::time::timeout;
 
@@ -97,12 +97,13 @@ impl System {
             Err(failure) => failure,
         };
         // Other name services may know the name: the machine's own name, mDNS, LDAP.
-        let doubt = match failure {
+        let doubt = match &failure {
             Unresolved::NoSuchName | Unresolved::NoAddress => None,
             Unresolved::NoAnswer(_) if is_mdns_name(name) => None,
-            // The C library asks DNS too. A silent server would block a thread for each name, and
-            // a failing one may answer only one of the two queries.
-            Unresolved::NoAnswer(_) if asked_at.elapsed() < TIMEOUT => Some(failure.clone()),
+            // The C library asks DNS too, so an outage of DNS would take a thread for each name.
+            Unresolved::NoAnswer(why) if is_refusal(why) && asked_at.elapsed() < TIMEOUT => {
+                Some(failure.clone())
+            }
             _ => return Err(failure),
         };
         let found = threads::look_up(name, 0).await.map_err(|_| failure)?;
@@ -113,6 +114,11 @@ impl System {
     pub(super) fn no_answer(&self, why: &dyn Display) -> Unresolved {
         Unresolved::NoAnswer(format!("no answer from {}: {why}", self.servers))
     }
+}
+
+/// Returns whether the text of [`Unresolved::NoAnswer`] reports the answer REFUSED.
+fn is_refusal(why: &str) -> bool {
+    why.ends_with(ResponseCode::Refused.to_str())
 }
 
 /// Returns whether a name is in `.local`, for which systemd-resolved refuses DNS queries.
@@ -241,6 +247,16 @@ mod tests {
         let conf = conf("");
         assert!(servers(&conf).contains("names no server"));
         assert!(resolver(&conf).is_ok());
+    }
+
+    #[test]
+    fn server_failure_is_no_refusal() {
+        let errors = [ResponseCode::Refused, ResponseCode::ServFail]
+            .map(|code| NetError::from(hickory_resolver::net::DnsError::ResponseCode(code)));
+        assert_eq!(
+            errors.map(|error| is_refusal(&error.to_string())),
+            [true, false]
+        );
     }
 
     #[test]
