@@ -24,7 +24,7 @@ impl Fleet {
         self
     }
 
-    fn address_set(&self, target: &Target) -> Option<&Arc<[IpAddr]>> {
+    pub(super) fn address_set(&self, target: &Target) -> Option<&Arc<[IpAddr]>> {
         let name = target.host_name()?.to_ascii_lowercase();
         self.index.address_sets.get(&*name)
     }

@@ -4,6 +4,7 @@
 use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 
 use foldhash::{HashMap, HashSet};
+use heartprobe_values::egress::{AddressFamily, AddressSets, HostAddresses};
 use probe_common::{index::TargetIndex, siphash::identity};
 
 use super::{
@@ -28,7 +29,15 @@ pub struct SharedNames {
     /// By the identity of the name.
     names: HashMap<u64, SharedName>,
     /// The DNS names whose addresses decide whether two targets are one host.
-    dns_names: HashSet<Box<str>>,
+    dns_names: HashMap<Box<str>, Vec<UsedAddresses>>,
+}
+
+/// The addresses that a target has from DNS.
+#[derive(Debug)]
+struct UsedAddresses {
+    family: AddressFamily,
+    probed: Option<IpAddr>,
+    all: Option<Arc<[IpAddr]>>,
 }
 
 #[derive(Debug, Default)]
@@ -53,8 +62,16 @@ impl SharedNames {
             {
                 continue;
             }
-            let dns_names = hosts().filter_map(|host| fleet.locating_name(host));
-            shared.dns_names.extend(dns_names.map(Box::from));
+            for host in hosts() {
+                if let Some(dns_name) = fleet.locating_name(host) {
+                    let used = shared.dns_names.entry(dns_name.into()).or_default();
+                    used.push(UsedAddresses {
+                        family: fleet.class_of(host).family,
+                        probed: host.address.map(|at| at.ip()),
+                        all: fleet.address_set(host).cloned(),
+                    });
+                }
+            }
             let is_one_host = fleet.distinct_hosts(&mut targets).len() == 1;
             let found = SharedName::of(fleet, &targets);
             if !is_one_host || found.targets.values().any(|keys| keys.len() > 1) {
@@ -100,8 +117,23 @@ impl SharedNames {
         !self.dns_names.is_empty()
     }
 
+    /// Returns whether these answers from DNS give a namesake other addresses.
+    pub fn have_moved(
+        &self,
+        resolve: impl Fn(&str) -> Option<HostAddresses>,
+        sets: &AddressSets,
+    ) -> bool {
+        self.dns_names.iter().any(|(name, targets)| {
+            let (found, all) = (resolve(name), sets.get(&*name.to_ascii_lowercase()));
+            targets.iter().any(|used| {
+                let probed = found.and_then(|found| found.of(used.family));
+                probed.or(used.probed) != used.probed || all != used.all.as_ref()
+            })
+        })
+    }
+
     pub(super) fn needs_address_of(&self, name: &str) -> bool {
-        self.dns_names.contains(name)
+        self.dns_names.contains_key(name)
     }
 }
 

@@ -77,7 +77,8 @@ impl Daemon {
             return;
         }
         let mut due = mem::take(&mut self.due);
-        due.sources |= due.names && self.fleet.shared_names().depend_on_dns();
+        let (names, shared) = (self.names.addresses(), self.fleet.shared_names());
+        due.sources |= due.names && shared.have_moved(|name| names.both(name), &names.all());
         let mut detail = self.detail;
         let mut listed = self.discovery.listed.clone();
         let (cause, desired) = if let Some((config, answer)) = due.config {
@@ -131,7 +132,7 @@ impl Daemon {
             listed,
             listed_before: self.discovery.listed.clone(),
             detail,
-            names: self.names.addresses(),
+            names,
             capacity: self.capacity,
             pages: self.pages.clone(),
             share: self.share.borrow().clone(),

@@ -183,3 +183,24 @@ fn adopted_service_joins_the_namesake_at_its_source() {
         ["staging", "prod", "prod"]
     );
 }
+
+#[test]
+fn only_the_dns_names_of_namesakes_can_move_them() {
+    let mut fleet = namesakes(&["db"], [1, 2]);
+    fleet.targets[0].as_mut().unwrap().name = Name::Dns("sql".into());
+    let fleet = fleet.succeed(&Fleet::default(), &[]);
+    let both = [1, 3].map(|last| IpAddr::from([192, 0, 2, last]));
+    for (probed, with_both, expected) in [
+        (both[0], "web", false),
+        (both[0], "sql", true),
+        (both[1], "web", true),
+    ] {
+        let sets = [(with_both.into(), both.into())].into();
+        assert_eq!(
+            fleet
+                .shared_names()
+                .have_moved(|_| Some(probed.into()), &sets),
+            expected
+        );
+    }
+}
