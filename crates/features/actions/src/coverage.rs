@@ -42,11 +42,7 @@ impl Scope {
                 let mut labels = fleet.all_labels_of(target);
                 labels.any(|label| label.0 == *name && label.1 == *value)
             })
-            && (self.targets.is_empty()
-                || self
-                    .targets
-                    .iter()
-                    .any(|name| fleet.is_called(target, name)))
+            && (self.targets.is_empty() || fleet.is_called_any(target, &self.targets))
     }
 }
 

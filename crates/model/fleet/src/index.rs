@@ -84,6 +84,8 @@ pub struct Index {
     /// Copies keep this too.
     pub(super) address_sets: Arc<AddressSets>,
     targets: OnceLock<Numbers>,
+    /// By [`Fleet::other_key`].
+    other_keys: OnceLock<Numbers>,
     services: OnceLock<Numbers>,
     pub(super) parents: ParentsOfClasses,
     pub(super) shared_names: OnceLock<Arc<SharedNames>>,
@@ -118,6 +120,21 @@ impl Fleet {
         self.alike(key).find(|&index| {
             self.target(index)
                 .is_some_and(|target| self.key_of(target) == key)
+        })
+    }
+
+    /// Works like [`Self::find_written`], for the key of a name.
+    pub fn find_written_key(&self, key: u64) -> Option<TargetIndex> {
+        self.find_key(key).or_else(|| {
+            let other_key = |index| self.other_key(self.target(index)?);
+            let numbers = self.index.other_keys.get_or_init(|| {
+                let all = self.iter();
+                Numbers::new(
+                    all.filter_map(|(index, _)| Some((upper_half(other_key(index)?), index.0))),
+                )
+            });
+            let mut alike = numbers.get(upper_half(key)).map(TargetIndex);
+            alike.find(|&index| other_key(index) == Some(key))
         })
     }
 

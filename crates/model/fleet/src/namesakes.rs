@@ -121,9 +121,33 @@ impl Fleet {
 
     /// Returns whether a user means this target by `name`, within its group.
     pub fn is_called(&self, target: &Target, name: &str) -> bool {
-        target.label().with_text(|label| label == name)
-            || self.plain_name(target) == Some(name)
-            || has_full_name(target, name)
+        self.is_called_any(target, &[name])
+    }
+
+    /// Works like [`Self::is_called`], for several names.
+    pub fn is_called_any(&self, target: &Target, names: &[impl AsRef<str>]) -> bool {
+        let plain = self.plain_name(target);
+        target.label().with_text(|label| {
+            names.iter().any(|name| {
+                let name: &str = name.as_ref();
+                label == name || plain == Some(name) || has_full_name(target, name)
+            })
+        })
+    }
+
+    /// Returns the key that a discovered target had before a namesake came or left.
+    pub(super) fn other_key(&self, target: &Target) -> Option<u64> {
+        let has_name = matches!(target.name, Name::Given(_) | Name::Alias(_));
+        (has_name && target.origin == Origin::Listed).then(|| {
+            let name = self
+                .plain_name(target)
+                .map_or_else(|| full_name(target), str::to_owned);
+            let id = TargetId {
+                group: self.group_of(target).name.clone(),
+                target: name.as_str().into(),
+            };
+            id.key()
+        })
     }
 
     /// Finds a target as a user writes it. Both `gw` and `gw@192.0.2.1` keep their meaning while

@@ -97,7 +97,9 @@ impl<'a> TargetSearch<'a> {
 
     /// Returns the targets with these [keys](Fleet::key_of).
     pub fn with_keys(&self, keys: &[u64]) -> TargetSet {
-        let found = keys.iter().filter_map(|&key| self.fleet.find_key(key));
+        let found = keys
+            .iter()
+            .filter_map(|&key| self.fleet.find_written_key(key));
         found.map(|index| index.0).collect()
     }
 

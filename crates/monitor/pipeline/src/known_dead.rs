@@ -68,7 +68,7 @@ impl KnownDead {
             for &key in window.list.iter().flat_map(|list| &list.keys) {
                 // The old key of a host that has moved would hide an outage after it moves back.
                 let host = fleet
-                    .find_key(key)
+                    .find_written_key(key)
                     .or_else(|| fleet.find_key(paging.moved_to(key)?));
                 if host.map_or_else(
                     || groups.contains(&key),

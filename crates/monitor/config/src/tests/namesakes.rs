@@ -87,3 +87,18 @@ fn full_name_still_works_when_the_namesake_has_left() {
     assert_eq!(selected(&new, "target=gw@192.0.2.9"), ["gw"]);
     assert_eq!(selected(&new, "target=gw@192.0.2.1"), [""; 0]);
 }
+
+#[test]
+fn stored_key_follows_its_host_when_a_namesake_comes_or_leaves() {
+    let one = gateways("192.0.2.9", &Fleet::default());
+    let two = gateways("192.0.2.9, 192.0.2.1", &one);
+    for (old, name, new, expected) in [
+        (&one, "gw", &two, &[FIRST][..]),
+        (&two, FIRST, &one, &["gw"]),
+        (&two, SECOND, &one, &[]),
+    ] {
+        let key = old.key_of(old.target(old.named(name)[0]).unwrap());
+        let found = TargetSearch::new(new).with_keys(&[key]);
+        assert_eq!(labels(new, found.iter().map(TargetIndex)), expected);
+    }
+}
