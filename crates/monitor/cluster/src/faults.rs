@@ -54,8 +54,6 @@ pub enum FaultSource {
     Notifications,
     /// The dead man's switch does not accept requests.
     Watchdog,
-    /// The heartbeats of hosts that share a name cannot be told apart.
-    Namesakes,
 }
 
 impl FaultSource {
@@ -75,12 +73,34 @@ impl FaultSource {
             Self::EmptyGroup => "empty",
             Self::Lists => "lists",
             Self::Renamed => "renamed",
-            Self::Namesakes => "namesakes",
             Self::Reload => "reload",
             Self::Overload => "overload",
             Self::Thread => "thread",
             Self::Notifications => "notifications",
             Self::Watchdog => "watchdog",
+        }
+    }
+}
+
+/// Extends [`FaultSource`], where a new variant would break the callers that match it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Source {
+    Part(FaultSource),
+    Namesakes,
+}
+
+impl Source {
+    const fn allowance(self) -> Duration {
+        match self {
+            Self::Part(part) => part.allowance(),
+            Self::Namesakes => UNWATCHED_AFTER,
+        }
+    }
+
+    const fn cause(self) -> &'static str {
+        match self {
+            Self::Part(part) => part.cause(),
+            Self::Namesakes => "namesakes",
         }
     }
 }
@@ -116,7 +136,7 @@ pub struct Faults(Mutex<KnownFaults>);
 struct KnownFaults {
     own_name: Option<Arc<str>>,
     /// Each fault's text and beginning.
-    own: BTreeMap<(Option<FaultSubject>, FaultSource), (String, Moment)>,
+    own: BTreeMap<(Option<FaultSubject>, Source), (String, Moment)>,
     /// By monitor: its faults, and when they expire.
     peers: BTreeMap<usize, (Vec<Fault>, Moment)>,
 }
@@ -129,7 +149,22 @@ struct Carried {
 impl Faults {
     /// Sets what is wrong with a part of this monitor; `None`: nothing.
     pub fn set(&self, source: FaultSource, text: Option<String>) {
-        self.replace(source, text.map(|text| (None, text)).into_iter());
+        self.replace(
+            Source::Part(source),
+            text.map(|text| (None, text)).into_iter(),
+        );
+    }
+
+    /// Sets which hosts' heartbeats cannot be told from those of a namesake; `None`: no host's.
+    pub fn set_namesakes(&self, text: Option<String>) {
+        self.replace(Source::Namesakes, text.map(|text| (None, text)).into_iter());
+    }
+
+    /// Returns whether any monitor reports namesakes at `now`.
+    pub fn has_namesakes(&self, now: Moment) -> bool {
+        self.all(now)
+            .iter()
+            .any(|fault| fault.cause == Source::Namesakes.cause())
     }
 
     /// Sets all faults of a part of this monitor, each with the details that follow its title.
@@ -138,12 +173,12 @@ impl Faults {
             let text = format!("{}: {details}", subject.title);
             (Some(subject), text)
         });
-        self.replace(source, faults);
+        self.replace(Source::Part(source), faults);
     }
 
     fn replace(
         &self,
-        source: FaultSource,
+        source: Source,
         faults: impl Iterator<Item = (Option<FaultSubject>, String)>,
     ) {
         let own = &mut self.known().own;

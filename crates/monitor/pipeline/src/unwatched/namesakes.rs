@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use heartprobe_cluster::faults::{FaultSource, Faults};
+use heartprobe_cluster::faults::Faults;
 use heartprobe_fleet::Claim;
 use heartprobe_live::snapshot::{Live, Snapshot};
 use heartprobe_time::Moment;
@@ -22,7 +22,7 @@ impl Namesakes {
         if now >= self.next_search {
             self.next_search = now + SEARCH_INTERVAL;
             let faults = live.extensions.board::<Faults>();
-            faults.set(FaultSource::Namesakes, describe(&live.snapshot(), now));
+            faults.set_namesakes(describe(&live.snapshot(), now));
         }
     }
 }
