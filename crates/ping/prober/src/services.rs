@@ -4,6 +4,7 @@
 //! follow. When a session ends, the next beat arrives at the sockets again, so dead services need no attention.
 
 mod beats;
+mod doubt;
 mod heard;
 mod session;
 mod sources;

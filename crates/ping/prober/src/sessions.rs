@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use heartprobe_rows::outages::Port;
-use heartprobe_time::Moment;
+use heartprobe_time::{Moment, nanos};
 use heartprobe_verdicts::{
     cause::Cause,
     heard_beat::HeardBeat,
@@ -13,6 +13,12 @@ use heartprobe_verdicts::{
 use probe_common::index::{InterfaceIndex, ServiceIndex, TargetIndex};
 
 use super::{Prober, Report, deaths::Silent, services::ServiceSession};
+
+/// How often a dead service is compared with its namesakes.
+const NAMESAKE_RECHECK: Duration = Duration::from_secs(2);
+
+/// How long a doubt is reported. It must outlast the time between two checks of a service.
+const DOUBT_REPORTED: Duration = Duration::from_secs(15);
 
 impl Prober {
     /// Judges the services that have just opened a session or reported a failure. All beats until `read_until` have been read.
@@ -59,7 +65,11 @@ impl Prober {
         limits.timeout += self.allowance_for_loss(known, limits);
         let has_failed = known.has_failed(newest);
         let lacks_address = known.lacks_address();
-        let is_in_doubt = known.may_be_misattributed();
+        let is_in_doubt =
+            self.services
+                .is_in_doubt(service, now, observed.table.rows(), &observed.sessions);
+        // No beat of its own wakes a dead service whose sender returns at another address.
+        let recheck = known.claim().map(|_| nanos(NAMESAKE_RECHECK));
         let is_planned = known.memory.restart.until(newest.seq) > now;
         let interface = self.beat_interface(known, Moment(newest.at));
         let (mut silence, carried) = self.silence(known, interface, Moment(newest.at), limits, now);
@@ -79,11 +89,20 @@ impl Prober {
             let outage = silence.outage || is_hidden;
             let timeout = timeout.unwrap_or(limits.timeout);
             judge(
-                before,
+                if is_in_doubt && is_hidden {
+                    State::Unknown
+                } else {
+                    before
+                },
                 Silence { outage, ..silence },
                 SilenceLimits { timeout, ..limits },
             )
         };
+        if is_in_doubt && after == State::Unknown {
+            observed
+                .sessions
+                .set_ambiguous(service, now + DOUBT_REPORTED);
+        }
         let is_silent = after == State::Dead && before != State::Dead && !has_failed;
         if is_silent && !is_checked && self.follow_ups.deaths.defer(Silent::Service(service), now) {
             after = before;
@@ -93,7 +112,7 @@ impl Prober {
         if is_new {
             self.set_health(target, row.health(), row.boot());
         }
-        if let Some(again) = again {
+        if let Some(again) = again.or(recheck) {
             self.services.schedule_check(service, now + again);
         }
         if after == State::Dead {

@@ -138,8 +138,12 @@ fn heartbeats_of_staging_do_not_keep_production_alive() {
     let pager = Pager::start(&[&net.monitor]);
     let host = Host::start(&net.fleet, "198.19.0.1");
     let daemon = Daemon::run_by_in(dns.heartprobe(), files, &net.monitor, &config);
-    let [prod, staging] = ["198.19.0.1", "198.19.0.2"]
-        .map(|address| Service::of("sql-1", "sql").from(address).start(&net.fleet));
+    let [prod, staging] = [("198.19.0.1", 1), ("198.19.0.2", 2)].map(|(address, boot)| {
+        Service::of("sql-1", "sql")
+            .from(address)
+            .tells(0, boot)
+            .start(&net.fleet)
+    });
     daemon.until_targets(2, "up", WITHIN);
     daemon.until("both services are up", WITHIN, |scrape| {
         scrape.sum("heartprobe_service_up", &[]) == 2
@@ -181,20 +185,48 @@ fn undecidable_heartbeats_open_a_ticket_and_kill_no_host() {
     let groups = ["a", "b"]
         .map(|name| group(name, "services: [sql], probe: icmp"))
         .concat();
+    // `quiet` is like `dual`, but is not pinged.
+    list(files.path(), "c", &[("quiet", "198.19.0.6")]);
+    list(files.path(), "d", &[("quiet", "198.19.0.7")]);
+    let unpinged = ["c", "d"]
+        .map(|name| group(name, "services: [sql], pings: off"))
+        .concat();
     let pager = Pager::start(&[&net.monitor]);
     let daemon = Daemon::run_in(
         files,
         &net.monitor,
-        &format!("{PAGER}{DEFAULTS}groups:\n{groups}"),
+        &format!("{PAGER}{DEFAULTS}groups:\n{groups}{unpinged}"),
     );
     let _senders = [
         ("dual", "198.19.0.2"),
         ("nat", "198.19.0.99"),
         ("same", "198.19.0.99"),
+        ("quiet", "198.19.0.7"),
     ]
     .map(|(name, source)| Service::of(name, "sql").from(source).start(&net.fleet));
-    pager.until(&["start warning unwatched=namesakes", "a/dual (and 2 more)"]);
-    let scrape = daemon.until_targets(6, "up", WITHIN);
+    pager.until(&["start warning unwatched=namesakes", "a/dual (and 3 more)"]);
+    let scrape = daemon.until_targets(7, "up", WITHIN);
     assert_eq!(scrape.changes_to("zombie"), 0);
     assert_eq!(pager.with("start").len(), 1, "{:#?}", pager.with(""));
+}
+
+#[test]
+fn service_at_two_addresses_is_dead_while_it_is_down_and_recovers_at_either() {
+    require_root!();
+    let (net, files) = (Net::new(), folder());
+    list(files.path(), "a", &[("dual", "198.19.0.1")]);
+    list(files.path(), "b", &[("dual", "198.19.0.2")]);
+    let groups = ["a", "b"]
+        .map(|name| group(name, "services: [sql], pings: off"))
+        .concat();
+    let daemon = Daemon::run_in(files, &net.monitor, &format!("{DEFAULTS}groups:\n{groups}"));
+    for (source, heard, other) in [
+        ("198.19.0.1", "a/dual", "b/dual"),
+        ("198.19.0.2", "b/dual", "a/dual"),
+    ] {
+        daemon.until_targets(2, "dead", WITHIN);
+        let _sender = Service::of("dual", "sql").from(source).start(&net.fleet);
+        until_state(&daemon, heard, "up");
+        until_state(&daemon, other, "unknown");
+    }
 }

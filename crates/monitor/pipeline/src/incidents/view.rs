@@ -322,6 +322,7 @@ impl FleetView for LiveView<'_> {
                 {
                     HostCondition::Unknown
                 }
+                _ if self.has_namesake_ticket(host) => HostCondition::Well,
                 _ => self.unwatched(Symptom::UNREACHABLE, verdict),
             },
             State::Zombie if self.probe_fails(host) => of(IncidentKind::Zombie, Some(verdict)),

@@ -48,7 +48,9 @@ pub(crate) struct ServiceSession {
     /// Whether the first beat of its session asked for an ack.
     pub(crate) wants_acks: bool,
     /// When the current sender began to beat; 0 if that sender has returned after being replaced.
-    since: Moment,
+    pub(super) since: Moment,
+    /// Until when a beat that may have been its own excuses its silence.
+    pub(super) stray_until: Moment,
     /// A second sender, if there is one.
     pub(super) duplicate: Option<Box<DuplicateSender>>,
     /// The first beat of the current sender that counts.
@@ -95,6 +97,7 @@ impl ServiceSession {
             is_from_peer: false,
             wants_acks: false,
             since: now,
+            stray_until: Moment(0),
             duplicate: None,
             first_seq: 0,
             settled: 0,
@@ -148,21 +151,13 @@ impl ServiceSession {
     }
 
     /// Returns the service's claim, if its host has a namesake.
-    pub(super) fn claim(&self) -> Option<Claim> {
+    pub(crate) fn claim(&self) -> Option<Claim> {
         self.sources.namesake.map(|(claim, _)| claim)
     }
 
     /// Returns whether a namesake of its host has the same service.
     pub(super) fn is_contested(&self) -> bool {
         matches!(self.claim(), Some(Claim::First | Claim::Later))
-    }
-
-    /// Returns whether silence proves nothing, because the beats may count for a namesake. That
-    /// happens if one host is listed at two of its addresses.
-    pub(crate) fn may_be_misattributed(&self) -> bool {
-        let is_required =
-            self.beats_from == BeatsFrom::Target && self.claim() == Some(Claim::First);
-        self.is_contested() && !is_required && (self.memory.epoch == 0 || self.address.is_none())
     }
 
     /// Returns the identity by which monitors tell each other of its beats.
@@ -291,6 +286,7 @@ impl ServiceSession {
             senders: std::mem::take(&mut memory.senders),
             ..SessionMemory::default()
         };
+        self.stray_until = Moment(0);
         self.wants_acks = first.wants_ack();
         self.first_seq = first.seq;
         self.settled = first.seq;

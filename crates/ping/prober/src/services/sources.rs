@@ -17,7 +17,7 @@ use probe_common::{
 use super::{DirectoryChange, ServiceSession, Services};
 
 /// Bounds the work for one beat, because each of thousands of sites may have an `sql-1`.
-const MAX_COMPARED: usize = 64;
+pub(super) const MAX_COMPARED: usize = 64;
 
 const LAST: ServiceIndex = ServiceIndex(u32::MAX);
 
@@ -62,7 +62,7 @@ impl SourceIndex {
         self.addresses.range(range).map(|&(.., number)| number)
     }
 
-    fn namesakes(&self, identity: [u64; 2]) -> impl Iterator<Item = ServiceIndex> {
+    pub(super) fn namesakes(&self, identity: [u64; 2]) -> impl Iterator<Item = ServiceIndex> {
         let range = (identity, false, ServiceIndex(0))..=(identity, true, LAST);
         self.namesakes
             .range(range)
@@ -129,7 +129,10 @@ impl Services {
         let has_service = self.sources.shared_names.has_service_at(identity, source);
         if own.is_some() || has_service == Some(true) {
             self.correct_senders(own, beat, rows, sessions);
-            // Otherwise the host belongs to another shard.
+            if own.is_none() {
+                // The host belongs to another shard.
+                self.note_stray(beat, true, arrival.at, rows, sessions);
+            }
             return Some(own.map_or(Attribution::Nobody(BeatFate::Ok), Attribution::Service));
         }
         let known = self.get(first)?;
@@ -142,11 +145,17 @@ impl Services {
             self.get(number)
                 .is_some_and(|known| known.memory.epoch == beat.message().epoch)
         });
-        let may_be_first = known.claim() != Some(Claim::Later) && !known.sends_from_own_address();
+        let may_be_first =
+            is_unlisted && known.claim() != Some(Claim::Later) && !known.sends_from_own_address();
         let guess = continued.or(may_be_first.then_some(first));
-        if guess.is_some() || is_unlisted {
+        // An identity is adopted only once, so the service of this namesake stays unwatched.
+        let is_unadopted = self.unknown.are_adopted();
+        if guess.is_some() || is_unlisted || is_unadopted {
             let timeout = known.policy.limits(beat.message().session).timeout;
             sessions.set_ambiguous(guess.unwrap_or(first), arrival.at + 2 * timeout);
+        }
+        if continued.is_none() {
+            self.note_stray(beat, !is_unlisted, arrival.at, rows, sessions);
         }
         Some(guess.map_or(Attribution::Nobody(BeatFate::Rival), Attribution::Service))
     }

@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
+use heartprobe_cluster::faults::Faults;
 use heartprobe_fleet::Service;
 use heartprobe_incidents::{HostCondition, IncidentKind, ServiceFault, ServiceState, Symptom};
 use heartprobe_live::verdicts::Verdict;
+use heartprobe_os::clock;
 use heartprobe_verdicts::{cause::Cause, host::AGENT, verdict::State};
 use probe_common::index::TargetIndex;
 
@@ -127,6 +129,24 @@ impl LiveView<'_> {
                 class.time_to_miss(class.policy.dead_after.max(2)),
             ])
             .max()
+    }
+
+    /// Returns whether the ticket for namesakes explains why a host without pings is unknown. It
+    /// may be the second address of a healthy host, so it must not page as unreachable.
+    pub(super) fn has_namesake_ticket(&self, host: TargetIndex) -> bool {
+        let fleet = &self.overview.fleet;
+        fleet
+            .target(host)
+            .is_some_and(|target| !fleet.class_of(target).pinged)
+            && self
+                .services(host)
+                .any(|(_, own)| fleet.beat_sources(own).namesake.is_some())
+            && !self.unwatched.is_unfit()
+            && self
+                .live
+                .extensions
+                .board::<Faults>()
+                .has_namesakes(clock::monotonic())
     }
 
     /// Returns the verdict on a service whose heartbeats the monitor loses, as in a flood of its port.

@@ -64,6 +64,15 @@ fn newest(world: &BeatWorld) -> [u32; 2] {
     [0, 1].map(|number| world.row(number).newest_beat().seq)
 }
 
+fn doubts(world: &BeatWorld, second: u64) -> [bool; 2] {
+    let now = Moment(second * SECOND);
+    [FIRST, OTHER].map(|one| {
+        world
+            .services
+            .is_in_doubt(one, now, &world.rows, &world.sessions)
+    })
+}
+
 #[test]
 fn unlisted_source_counts_for_the_first_host_until_that_is_heard() {
     let mut world = listed(&["db", "db"]);
@@ -80,8 +89,12 @@ fn unlisted_source_counts_for_the_first_host_until_that_is_heard() {
 #[test]
 fn namesake_without_the_service_keeps_no_host_alive() {
     let mut world = listed(&["db", "web"]);
+    world.services.unknown.adopt(false);
+    assert_eq!(world.receive(sent(8, 1), 1), BeatFate::Rival);
+    assert_eq!(doubts(&world, 1), [true, false], "it may be one host");
     assert_eq!(world.receive(sent(9, 1), 0), BeatFate::Ok);
     assert_eq!(world.receive(sent(8, 900), 1), BeatFate::Rival);
+    assert_eq!(doubts(&world, 900), [false; 2]);
     assert_eq!(world.receive(sent(7, 901), NAT), BeatFate::Ok);
     assert!(!world.sessions.is_ambiguous(FIRST, Moment(901 * SECOND)));
 }
@@ -99,9 +112,7 @@ fn second_address_of_one_host_does_not_kill_its_service() {
             },
             1,
         );
-        let doubts =
-            [FIRST, OTHER].map(|one| world.services.get(one).unwrap().may_be_misattributed());
-        assert_eq!(doubts, [true, false]);
+        assert_eq!(doubts(&world, 2), [true, false]);
         assert!(world.sessions.save(&world.rows, FIRST).is_none());
     }
 }
@@ -138,4 +149,77 @@ fn failure_from_another_monitor_reaches_only_its_own_host() {
             .compare_beat(&told, &other.rows, &other.sessions, now);
         assert_eq!(newest(&other), expected);
     }
+}
+
+#[test]
+fn unheard_service_is_in_doubt_only_while_a_namesake_beats() {
+    let mut world = listed(&["db", "db"]);
+    assert_eq!(doubts(&world, 100), [false; 2]);
+    world.receive(sent(8, 200), 1);
+    assert_eq!(doubts(&world, 200), [true, false]);
+    assert_eq!(doubts(&world, 900), [false; 2]);
+}
+
+#[test]
+fn new_sender_at_another_address_excuses_silence_unless_it_is_another_host() {
+    for (boot, uptime, source, expected) in [
+        (9, 900, NAT, true),
+        (9, 900, 1, true),
+        (0, 900, NAT, true),
+        (8, 10, NAT, true),
+        (8, 900, NAT, false),
+        (8, 10, 1, false),
+    ] {
+        let mut world = listed(&["db", "db"]);
+        world.receive(sent(9, 100), 0);
+        world.answer_at(
+            Message {
+                boot,
+                ..sent(5, uptime)
+            },
+            source,
+            Moment(900 * SECOND),
+        );
+        assert_eq!(doubts(&world, 900)[0], expected, "{boot} {uptime} {source}");
+        assert_eq!(doubts(&world, 9_000), [false; 2]);
+    }
+}
+
+#[test]
+fn host_behind_nat_is_in_doubt_while_its_beats_count_for_the_first_host() {
+    let mut world = listed(&["db", "db"]);
+    world.receive(sent(9, 1), 1);
+    for second in [2, 900] {
+        world.receive(
+            Message {
+                epoch: 5,
+                ..sent(9, second)
+            },
+            NAT,
+        );
+    }
+    assert_eq!(doubts(&world, 900), [false, true]);
+}
+
+#[test]
+fn container_on_the_same_machine_excuses_no_silence() {
+    let mut world = listed(&["db", "db"]);
+    for (epoch, second, source) in [(5, 1, 1), (6, 400, 0), (5, 900, 1)] {
+        world.receive(
+            Message {
+                epoch,
+                ..sent(9, second)
+            },
+            source,
+        );
+    }
+    assert_eq!(doubts(&world, 900), [false; 2]);
+}
+
+#[test]
+fn namesake_that_cannot_be_adopted_is_reported() {
+    let mut world = listed(&["db", "web"]);
+    world.receive(sent(9, 1), 0);
+    world.receive(sent(8, 2), 1);
+    assert!(world.sessions.is_ambiguous(FIRST, Moment(2 * SECOND)));
 }

@@ -1,0 +1,133 @@
+//! The silence of a service proves nothing while beats arrive that may be its own, but that count
+//! for a namesake or for nobody.
+
+use heartprobe_fleet::{BeatsFrom, Claim};
+use heartprobe_rows::sessions::Sessions;
+use heartprobe_time::Moment;
+use heartprobe_verdicts::{session::SessionMemory, verdict::State};
+use probe_common::{
+    beat::Beat,
+    index::ServiceIndex,
+    row::{Row, session::sender_nanos},
+};
+
+use super::{ServiceSession, Services, sources::MAX_COMPARED};
+
+/// A sender whose beats have the identity of a service, and do not count for that service.
+#[derive(Clone, Copy)]
+struct OtherSender {
+    /// Whether it sends from the address of a namesake.
+    is_listed: bool,
+    /// Whether it has had the boot of the service's last beat.
+    shares_boot: bool,
+    /// When its machine booted, if that is known.
+    booted: Option<Moment>,
+}
+
+impl OtherSender {
+    fn may_belong_to(self, known: &ServiceSession, row: &Row) -> bool {
+        let last = Moment(row.newest_beat().at);
+        // A machine that was running under another boot at the last beat is another host.
+        let is_other_host = self.is_listed
+            || known.beats_from == BeatsFrom::Target
+            || row.boot() != 0 && self.booted.is_some_and(|booted| booted < last);
+        known.memory.epoch == 0 || row.boot() != 0 && self.shares_boot || !is_other_host
+    }
+}
+
+fn boot_time(boot: u32, uptime: u64, at: Moment) -> Option<Moment> {
+    (boot != 0).then_some(Moment(at.0.saturating_sub(uptime)))
+}
+
+impl Services {
+    /// Notes a beat that no service on this monitor is sure to own.
+    pub(super) fn note_stray(
+        &mut self,
+        beat: &Beat,
+        is_listed: bool,
+        at: Moment,
+        rows: &[Row],
+        sessions: &Sessions,
+    ) {
+        let message = beat.message();
+        if message.seq == 0 || message.reports_failure() {
+            return;
+        }
+        let mut restart = SessionMemory::default().restart;
+        if message.announces_restart() {
+            restart.announce(message.target, message.seq, at);
+        }
+        for number in self.sources.namesakes(beat.identity()) {
+            let Some(Some(known)) = self.known.get_mut(number.get()) else {
+                continue;
+            };
+            let row = sessions.row(rows, number);
+            let sender = OtherSender {
+                is_listed,
+                shares_boot: row.boot() == message.boot,
+                booted: boot_time(message.boot, message.time, at),
+            };
+            if sender.may_belong_to(known, row) {
+                let expiry = at + known.policy.limits(message.session).timeout;
+                known.stray_until = known
+                    .stray_until
+                    .max(expiry)
+                    .max(restart.until(message.seq));
+            }
+        }
+    }
+
+    /// Returns whether beats are arriving at `now` that may be this service's own.
+    pub(crate) fn is_in_doubt(
+        &self,
+        number: ServiceIndex,
+        now: Moment,
+        rows: &[Row],
+        sessions: &Sessions,
+    ) -> bool {
+        let Some(known) = self.get(number).filter(|known| known.claim().is_some()) else {
+            return false;
+        };
+        let row = sessions.row(rows, number);
+        let (last, is_unheard) = (row.newest_beat(), known.memory.epoch == 0);
+        let is_bound = known.beats_from == BeatsFrom::Target && known.claim() != Some(Claim::Later);
+        if is_bound || !is_unheard && !known.is_late(last, now) {
+            return false;
+        }
+        let is_dead = sessions.state(number) == State::Dead;
+        let may_have_its_beats = |namesake: ServiceIndex| {
+            let Some(other) = self.get(namesake).filter(|other| other.memory.epoch != 0) else {
+                return false;
+            };
+            let other_row = sessions.row(rows, namesake);
+            let (newest, boot) = (other_row.newest_beat(), other_row.boot());
+            let (at, timeout) = (
+                Moment(newest.at),
+                other.policy.limits(newest.session).timeout,
+            );
+            let is_beating = now < (at + timeout).max(other.memory.restart.until(newest.seq));
+            // Containers share a boot, but their senders run side by side.
+            let has_overlapped = !is_unheard && other.since + timeout < Moment(last.at);
+            let sender = OtherSender {
+                // Sources are not saved, and a restart of the monitor must not end an outage.
+                is_listed: other.sends_from_own_address() || is_dead && other.arrival.is_none(),
+                shares_boot: boot == row.boot() || other.memory.senders.latest(row.boot()) != 0,
+                booted: boot_time(boot, sender_nanos(newest.time), at),
+            };
+            is_beating && !has_overlapped && sender.may_belong_to(known, row)
+        };
+        let namesakes = || self.sources.namesakes(known.name);
+        // The namesakes beyond the limit are not compared, so less evidence must do.
+        let is_undecided = namesakes().count() == MAX_COMPARED
+            && (is_unheard
+                || !is_dead
+                    && namesakes()
+                        .take(1)
+                        .any(|first| sessions.is_ambiguous(first, now)));
+        now < known.stray_until
+            || is_undecided
+            || namesakes()
+                .filter(|&other| other != number)
+                .any(may_have_its_beats)
+    }
+}
