@@ -46,6 +46,9 @@ pub(super) struct Debt {
     pub left: Option<Clock>,
     pub history: History,
     pub is_announced: bool,
+    /// Whether it was out of service without having announced a restart, even within an allowance.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_failed: bool,
     /// Present while it counts for rule 3, or for the page that it caused.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub removed: Option<Box<RemovedHost>>,
@@ -106,7 +109,7 @@ impl Debts {
     pub fn last_failures(&self, clock: Clock) -> HashMap<u64, Clock> {
         let mut groups: HashMap<_, Clock> = HashMap::default();
         for own in self.0.values() {
-            if own.is_announced || own.removed.is_some() {
+            if own.has_failed || own.is_announced || own.removed.is_some() {
                 let last = groups.entry(own.group).or_default();
                 *last = own.left.unwrap_or(clock).max(*last);
             }

@@ -14,7 +14,7 @@ use super::{
     troubles::{History, Past, Trouble},
 };
 use crate::{
-    HostCondition,
+    HostCondition, IncidentKind,
     register::{ADDRESS_REUSE, Marks, Match, REST, Register},
     tracker::{
         Clock, Step,
@@ -181,7 +181,13 @@ impl Hosts {
                     since: self.troubles.symptom(host).map_or(time, |own| own.since),
                 })
             });
+            let is_unwatched = trouble
+                .and_then(|own| own.symptom.as_ref())
+                .is_some_and(|own| own.kind == IncidentKind::Unwatched);
             let departure = Debt {
+                has_failed: history.past != Past::NeverAnswered
+                    && history.downtime.since().is_some()
+                    && (is_unwatched || history.allowance.is_zero()),
                 services: trouble.map(|own| own.services.clone()).unwrap_or_default(),
                 left,
                 history,
