@@ -43,7 +43,8 @@ impl Publisher {
     }
 
     /// Returns whether a zombie misses pings, although only its services had failed. It must turn
-    /// `critical` with its neighbours, or else it would page alone after them.
+    /// `critical` with its neighbours, or else it would page alone after them. The prober
+    /// reports these causes only after `critical_after` misses, as for any other zombie.
     fn has_fallen_silent(&self, zombie: TargetOrService, cause: &Cause) -> bool {
         matches!(
             self.verdict(zombie).bare_cause(),
@@ -104,12 +105,20 @@ impl Publisher {
         if !opinion.is_up() || !matches!(self.state(number), State::Unknown | State::Critical) {
             return None;
         }
-        let (_, dead) = self.fleet.services_of(host).find(|&(service, _)| {
+        let dead = self.fleet.services_of(host).filter(|&(service, _)| {
             let service = TargetOrService::Service(service);
             self.state(service) == State::Dead
                 && self.last_run.verdicts.has(service.row(&self.live))
-        })?;
+        });
+        let causes = dead.map(|(index, service)| {
+            match self.verdict(TargetOrService::Service(index)).bare_cause() {
+                Cause::FailureReported(_) => Cause::FailureReported(service.name.clone()),
+                _ => Cause::ServiceSilent(service.name.clone()),
+            }
+        });
+        // Like the prober, prefer a reported failure.
+        let cause = causes.min_by_key(|cause| matches!(cause, Cause::ServiceSilent(_)))?;
         self.last_run.verdicts.insert(host.0);
-        Some((State::Zombie, Cause::ServiceSilent(dead.name.clone())))
+        Some((State::Zombie, cause))
     }
 }

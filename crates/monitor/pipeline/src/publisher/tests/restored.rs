@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn restored_zombie_is_unknown_while_it_is_cut_off_and_up_only_with_its_service() {
+fn restored_zombie_yields_while_it_is_cut_off_and_up_only_with_its_service() {
     let (target, service) = (TargetIndex(0), ServiceIndex(0));
     let host = TargetOrService::Target(target);
     let hear = |publisher: &mut Publisher, service: Option<ServiceIndex>, state, cause| {
@@ -22,12 +22,21 @@ fn restored_zombie_is_unknown_while_it_is_cut_off_and_up_only_with_its_service()
         }]);
         publisher.state(host)
     };
-    for (cause, during_grace) in [
-        (Cause::Behind("tor".into()), State::Unknown),
-        (Cause::PingsUnsent, State::Zombie),
+    let silent = Cause::ServiceSilent(Arc::default());
+    let failed = Cause::FailureReported(Arc::default());
+    for (death, opinion, cause, during_grace) in [
+        (
+            &silent,
+            State::Unknown,
+            Cause::Behind("tor".into()),
+            State::Unknown,
+        ),
+        (&silent, State::Unknown, Cause::PingsUnsent, State::Zombie),
+        (&silent, State::Critical, Cause::Missed(2), State::Critical),
+        (&failed, State::Critical, Cause::Missed(2), State::Critical),
     ] {
         let live = Live::new(Table::in_memory(2).unwrap().into(), 1, 1);
-        let restored = |state| Verdict::new(state, &Cause::SessionEnded, Moment(1));
+        let restored = |state| Verdict::new(state, death, Moment(1));
         live.published.verdicts.set(target, restored(State::Zombie));
         live.published
             .service_verdicts
@@ -46,13 +55,14 @@ fn restored_zombie_is_unknown_while_it_is_cut_off_and_up_only_with_its_service()
         })];
         publisher.publish(vec![Report::Fleet(fleet.into())]);
 
-        assert_eq!(hear(publisher, None, State::Unknown, cause), during_grace);
+        assert_eq!(hear(publisher, None, opinion, cause), during_grace);
         publisher.end_restored(publisher.last_run.until);
-        assert_eq!(publisher.state(host), State::Unknown);
+        assert_eq!(publisher.state(host), opinion);
         assert_eq!(
             hear(publisher, None, State::Up, Cause::Answers),
             State::Zombie
         );
+        assert_eq!(publisher.verdict(host).bare_cause(), *death);
         assert_eq!(
             hear(publisher, Some(service), State::Up, Cause::Beats),
             State::Up
