@@ -329,7 +329,10 @@ fn upgrade_and_rollback_during_an_outage_repeat_and_hide_nothing() {
     if Version::Old.is("0.5.0") {
         // Each monitor of that release opens its own numbered ticket, and files it when it leads.
         let is_ticket = |line: &str| line.starts_with("start unwatched=unreachable");
-        done.dedup_by(|next, first| is_ticket(first) && is_ticket(next) && next != first);
+        let tickets: Vec<_> = done.iter().filter(|line| is_ticket(line)).collect();
+        let is_distinct = (0..tickets.len()).all(|at| !tickets[..at].contains(&tickets[at]));
+        assert!(is_distinct && tickets.len() <= 3, "{tickets:?}");
+        done.dedup_by(|next, first| is_ticket(first) && is_ticket(next));
     }
     // Each expected action has been seen, so any further one is a repetition or is wrong.
     assert_eq!(done.len(), trial.actions.len(), "{}", trial.logs());
