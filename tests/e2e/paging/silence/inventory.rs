@@ -183,3 +183,32 @@ fn emptied_file_of_a_site_gets_a_ticket_despite_a_restart() {
     assert_eq!(pager.with("start").len(), 1, "{:#?}", pager.with(""));
     assert_eq!(pager.with("more)"), [""; 0]);
 }
+
+#[test]
+fn each_file_that_is_emptied_during_an_upgrade_gets_a_ticket() {
+    require_root!();
+    let (net, files) = (Net::new(), folder());
+    let pager = Pager::start(&[&net.monitor]);
+    let root = files.path().to_owned();
+    let write = |site, list: &str| fs::write(root.join(format!("site-{site}.json")), list).unwrap();
+    for site in 1..=3 {
+        write(site, &format!(r#"[{{"targets": ["198.19.1.{site}"]}}]"#));
+    }
+    let group = "{name: web, probe: icmp, file_sd_configs: [{files: ['site-*.json']}]}";
+    let config = format!("{PAGER}{DEFAULTS}groups: [{group}]\n");
+    let daemon = Daemon::run_in(files, &net.monitor, &config);
+    daemon.until_targets(3, "up", WITHIN);
+    let _daemon = daemon.restart_unready(Signal::TERM, || {
+        // Release 0.5.0 saves only the lists themselves.
+        let mut find = std::process::Command::new("find");
+        find.arg(&root)
+            .args(["-name", "*.emptied", "-print", "-delete"]);
+        assert!(!find.output().unwrap().stdout.is_empty());
+        write(1, "[]");
+        write(2, "[]");
+    });
+    for file in ["site-1.json", "site-2.json"] {
+        pager.until(&["start warning unwatched=empty", file]);
+    }
+    assert_eq!(pager.with("start").len(), 2, "{:#?}", pager.with(""));
+}

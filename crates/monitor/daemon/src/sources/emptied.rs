@@ -10,6 +10,11 @@ use serde::{Deserialize, Serialize};
 pub struct EmptiedLists(BTreeMap<String, Option<SystemTime>>);
 
 impl EmptiedLists {
+    /// Starts with the lists that are known to have had targets.
+    pub fn with_targets(lists: impl Iterator<Item = String>) -> Self {
+        Self(lists.map(|list| (list, None)).collect())
+    }
+
     /// Takes the number of entries of each list that exists `now`, or `None` if that is unknown.
     /// Returns whether anything has changed.
     pub fn update(&mut self, mut lists: BTreeMap<String, Option<usize>>, now: SystemTime) -> bool {

@@ -63,10 +63,19 @@ impl SavedLists {
         self.failures.record(&self.folder, &replace(&file, text));
     }
 
-    /// Returns which lists of a source had targets in the last run. Damage costs only a ticket.
-    pub fn read_emptied(&self, source: &TargetSource) -> EmptiedLists {
+    /// Returns which lists of a source had targets in the last run. Release 0.5.0 has not saved
+    /// that, so the saved texts of the lists that are `empty` now stand in.
+    pub fn read_emptied<'a>(
+        &self,
+        source: &TargetSource,
+        empty: impl Iterator<Item = &'a PathBuf>,
+    ) -> EmptiedLists {
         let json = fs::read(self.folder.join(emptied_name(source))).unwrap_or_default();
-        serde_json::from_slice(&json).unwrap_or_default()
+        serde_json::from_slice(&json).unwrap_or_else(|_| {
+            let emptied =
+                empty.filter(|list| self.read(source, list).is_some_and(|own| own.count() > 0));
+            EmptiedLists::with_targets(emptied.map(|list| list.display().to_string()))
+        })
     }
 
     /// Saves what [`Self::read_emptied`] returns.

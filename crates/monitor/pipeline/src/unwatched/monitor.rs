@@ -12,6 +12,7 @@ use heartprobe_live::snapshot::Live;
 use heartprobe_metrics::{ListId, MonitorMetrics, ReadResult, Unfit, place::place_of};
 use heartprobe_os::supervisor;
 use heartprobe_time::Moment;
+use probe_common::siphash::identity;
 
 use super::tickets;
 
@@ -123,6 +124,7 @@ fn empty_groups(metrics: &MonitorMetrics, lists: &Lists) -> BTreeMap<FaultSubjec
     faults.collect()
 }
 
+/// Each list is a subject of its own, because a new text in an open ticket notifies nobody.
 /// Leaves out elastic groups, and the empty groups, which already have an incident.
 fn emptied_lists(
     metrics: &MonitorMetrics,
@@ -137,14 +139,16 @@ fn emptied_lists(
     let fixed = groups
         .iter()
         .filter(|own| !own.gone && own.min_up.is_none() && !empty.contains_key(&*own.name));
-    let faults = fixed.filter_map(|Group { name, .. }| {
-        let mut lists = emptied.remove(&**name)?;
-        lists.sort();
-        let subject = FaultSubject {
-            id: format!("{name}/source"),
-            title: format!("group {name} has lost all targets of a source"),
-        };
-        Some((subject, first_of(lists.into_iter().rev().map(|own| own.1))?))
+    let faults = fixed.flat_map(|Group { name, .. }| {
+        let lists = emptied.remove(&**name).unwrap_or_default();
+        lists.into_iter().map(move |(_, list)| {
+            // A ticket is recognised by its title, which must fit into the text of a fault.
+            let subject = FaultSubject {
+                id: format!("{name}/{:08x}", identity(&list) >> 32),
+                title: format!("group {name} has lost all targets of `{list:.200}`"),
+            };
+            (subject, "they are no longer probed".to_owned())
+        })
     });
     faults.collect()
 }
@@ -163,7 +167,7 @@ fn overload(metrics: &MonitorMetrics) -> Option<String> {
 }
 
 #[test]
-fn newest_emptied_list_is_named_for_an_hour_unless_its_group_is_elastic_or_empty() {
+fn each_emptied_list_is_named_for_an_hour_unless_its_group_is_elastic_or_empty() {
     let metrics = MonitorMetrics::default();
     let at = |minute| SystemTime::UNIX_EPOCH + Duration::from_mins(minute);
     let mut groups = ["web", "spot", "db"].map(Group::named);
@@ -182,8 +186,12 @@ fn newest_emptied_list_is_named_for_an_hour_unless_its_group_is_elastic_or_empty
             .files
             .set_emptied(name, 1, vec![(at(110), "fra.json".into())]);
     }
-    let texts = |minute| Vec::from_iter(emptied_lists(&metrics, &groups, at(minute)).into_values());
-    assert_eq!(texts(159), ["fra.json (and 1 more)"]);
-    assert_eq!(texts(161), ["fra.json"]);
+    let texts = |minute| {
+        let subjects = emptied_lists(&metrics, &groups, at(minute)).into_keys();
+        let by_id: BTreeMap<_, _> = subjects.map(|own| (own.id, own.title)).collect();
+        Vec::from_iter(by_id.into_values())
+    };
+    assert_eq!(texts(159).len(), 2);
+    assert_eq!(texts(161), ["group web has lost all targets of `fra.json`"]);
     assert_eq!(texts(171), [""; 0]);
 }

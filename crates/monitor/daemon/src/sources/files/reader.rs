@@ -186,9 +186,13 @@ impl Reader {
                 known.listing.as_deref().map(Listing::count),
             )
         });
+        let empty = self
+            .known
+            .iter()
+            .filter_map(|(file, known)| (known.listing.as_deref()?.count() == 0).then_some(file));
         let emptied = self
             .emptied
-            .get_or_insert_with(|| self.saved.read_emptied(wanted));
+            .get_or_insert_with(|| self.saved.read_emptied(wanted, empty));
         let is_changed = emptied.update(lists.collect(), SystemTime::now());
         self.metrics
             .files
