@@ -84,6 +84,43 @@ fn group_is_scaled_to_zero_only_if_its_hosts_left_healthy_and_it_has_no_minimum(
 }
 
 #[test]
+fn group_that_scaled_to_zero_pages_again_if_it_gets_a_minimum_or_its_hosts_never_boot() {
+    let fleet = with_ldap(0..30);
+    let replaced = changed(&fleet, |fleet| {
+        for (number, target) in fleet.targets.iter_mut().flatten().take(30).enumerate() {
+            target.name = Name::Given(format!("new-{number}").into());
+        }
+    });
+    for (next, boot, expected) in [
+        (
+            &without(&elastic(1), 0..30),
+            None,
+            &[(15, true), (60, false)][..],
+        ),
+        (&replaced, Some(DAY), &[(15, true), (65, false)]),
+        (&fleet, Some(DAY), &[(15, true), (65, false)]),
+        (&replaced, Some(4 * MINUTE), &[(15, true)]),
+        (&fleet, Some(4 * MINUTE), &[(15, true)]),
+    ] {
+        let mut trial = Trial::new(&fleet);
+        trial
+            .run_until(10 * MINUTE)
+            .replay
+            .set_fleet(&without(&fleet, 0..30));
+        trial.run_until(60 * MINUTE).replay.set_fleet(next);
+        if boot.is_some() {
+            trial.fail(0..30, None, 60 * MINUTE - 10, boot);
+        }
+        let opened = trial.run_until(DAY).opened.iter();
+        let opened: Vec<_> = opened
+            // The silence is dated ten seconds before the listing, so round to the nearest minute.
+            .map(|(time, own)| ((time + 30) / MINUTE, own.headline.is_scaled_to_zero()))
+            .collect();
+        assert_eq!(opened, expected, "{:?}", trial.pages());
+    }
+}
+
+#[test]
 fn last_host_of_a_pair_pages_at_once() {
     let mut trial = Trial::new(&with_ldap([1, 1_001]));
     trial.kill([1], MINUTE);

@@ -30,20 +30,24 @@ impl Assignment<'_> {
             .short
             .values()
             .filter(|own| own.due.is_some_and(|due| due <= self.now));
-        due.filter(|own| {
-            !self
-                .ledger
-                .open
-                .iter()
-                .any(|open| self.reports(open, &own.group.name))
-        })
+        due.filter(|own| !self.ledger.open.iter().any(|open| self.reports(open, own)))
     }
 
-    fn reports(&self, open: &OpenIncident, group: &str) -> bool {
-        let headline = open.headline();
+    /// Returns whether a group has `min_up`, or lists a failed host that is no longer booting.
+    fn should_have_hosts_up(&self, shortage: &Shortage) -> bool {
+        use Standing::{Announced, Stale, Unannounced, Unanswered};
+        let counts = &self.hosts.contract.census[shortage.domain];
+        shortage.group.min_up.is_some()
+            || counts.count(&[Unannounced, Unanswered, Stale, Announced]) > 0
+    }
+
+    fn reports(&self, open: &OpenIncident, shortage: &Shortage) -> bool {
+        let (headline, group) = (open.headline(), &*shortage.group.name);
         if !open.incident.groups.contains(group)
             || !headline.kind.is_outage()
             || headline.pattern != Pattern::Outage
+            // That page starts no command, so it must not stand in for one that does.
+            || headline.is_scaled_to_zero() && self.should_have_hosts_up(shortage)
         {
             return false;
         }
@@ -157,6 +161,7 @@ impl Assignment<'_> {
             .and_then(|own| own.since());
         // New hosts may have been listed just before the page.
         listed.iter().all(|&host| self.hosts.history(host).is_new())
+            && !self.should_have_hosts_up(shortage)
             && failures
                 .get(&Group::key(name))
                 .is_none_or(|&left| Some(left + NONE_UP) < began)
