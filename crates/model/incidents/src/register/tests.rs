@@ -91,6 +91,13 @@ fn unnamed_host_is_recognised_in_another_group_for_two_minutes() {
 }
 
 #[test]
+fn unnamed_host_is_recognised_at_another_port_for_two_minutes() {
+    let [old, new] = ["@192.0.2.1:80", "@192.0.2.1:443"].map(|own| fleet("web", &[own]));
+    let count = |seconds| recognise(&mut removed(&old), &new, seconds).len();
+    assert_eq!([120, 121].map(count), [1, 0]);
+}
+
+#[test]
 fn ports_of_one_machine_are_not_mixed_up() {
     let old = fleet("web", &["@192.0.2.1:80", "@192.0.2.1:443"]);
     let found = recognise(&mut removed(&old), &fleet("www", &["@192.0.2.1:443"]), 0);
