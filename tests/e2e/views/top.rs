@@ -3,6 +3,7 @@
 use std::{
     fs::{self, File},
     io::Write as _,
+    os::unix::process::CommandExt as _,
     path::PathBuf,
     process::Command,
     time::Duration,
@@ -67,6 +68,14 @@ impl Screen {
             .env("TMPDIR", folder.path())
             .env("TERM", "xterm-256color")
             .env("NO_COLOR", "1");
+        // Under `nohup`, the command would ignore the end of its terminal.
+        let restore_hangup = || {
+            // SAFETY: the default action runs no code.
+            unsafe { libc::signal(libc::SIGHUP, libc::SIG_DFL) };
+            Ok(())
+        };
+        // SAFETY: the closure only makes a system call.
+        unsafe { shell.pre_exec(restore_hangup) };
         let process = Process::start(&net.monitor, &mut shell);
         let keys = File::options().write(true).open(keys).unwrap();
         Self {

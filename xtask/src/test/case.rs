@@ -8,7 +8,6 @@ use std::{
     fmt,
     fs::File,
     io::{Read as _, Seek as _},
-    os::unix::process::CommandExt as _,
     path::{Path, PathBuf},
     process::{Command, Stdio},
     time::Duration,
@@ -114,7 +113,7 @@ impl TestCase {
             .stdin(Stdio::null())
             .stdout(stdout.try_clone()?)
             .stderr(stderr.try_clone()?);
-        let mut child = test.process_group(0).spawn()?;
+        let mut child = test.spawn()?;
         let status = process::wait_within(&mut child, "the test", TIME_LIMIT);
         // A test that hangs or fails can leave a browser behind. Usually its group is empty.
         let _ = kill_process_group(Pid::from_child(&child), Signal::KILL);

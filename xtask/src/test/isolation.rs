@@ -25,6 +25,8 @@ pub fn isolate(command: &mut Command) -> &mut Command {
         }
     }
     command.envs([("LANG", "C.UTF-8"), ("TZ", "UTC"), ("SHELL", "/bin/sh")]);
+    // Otherwise the hangup that the caller ignores would now end the command.
+    command.process_group(0);
     let reset = || {
         rustix::process::umask(UMASK);
         reset_signals();
