@@ -135,20 +135,18 @@ pub fn run(root: &Path, options: &TestOptions) -> Result<()> {
     rustix::process::umask(isolation::UMASK);
     let mut run = TestRun::new(root)?;
     let mut failed = Vec::new();
-    if prepare(&mut run, options) {
-        if !run.failed.is_empty() {
-            failed.push(TestPart::Lint);
+    let is_built = prepare(&mut run, options, &mut failed);
+    for part in options.parts() {
+        if !is_built && matches!(part, TestPart::Unit | TestPart::E2e) {
+            failed.push(part);
+            continue;
         }
-        for part in options.parts() {
-            let before = run.failed.len();
-            run_part(&mut run, part, options);
-            if run.failed.len() > before {
-                failed.push(part);
-                failed.extend((part == TestPart::Unit).then_some(TestPart::E2e));
-            }
+        let before = run.failed.len();
+        run_part(&mut run, part, options);
+        if run.failed.len() > before {
+            failed.push(part);
+            failed.extend((part == TestPart::Unit).then_some(TestPart::E2e));
         }
-    } else {
-        failed.extend(options.parts());
     }
     run.close();
     ensure!(
@@ -190,9 +188,9 @@ fn run_part(run: &mut TestRun<'_>, part: TestPart, options: &TestOptions) {
     run.step(title, |run| step(run, options));
 }
 
-/// Installs and builds, and returns whether both succeeded. The compiler and the linters work while
-/// the setup waits for downloads.
-fn prepare(run: &mut TestRun<'_>, options: &TestOptions) -> bool {
+/// Installs and builds, and returns whether the build succeeded. The compiler and the linters work
+/// while the setup waits for downloads.
+fn prepare(run: &mut TestRun<'_>, options: &TestOptions, failed: &mut Vec<TestPart>) -> bool {
     let root = run.root;
     let needs: Vec<_> = options.parts().flat_map(TestPart::needs).copied().collect();
     let plan = Plan::announce(root, &needs);
@@ -200,6 +198,7 @@ fn prepare(run: &mut TestRun<'_>, options: &TestOptions) -> bool {
         let installing = scope.spawn(|| plan.install(root));
         if options.wants(TestPart::Lint) {
             lint_workspace(run);
+            failed.extend((!run.failed.is_empty()).then_some(TestPart::Lint));
         }
         let has_tests = options.wants(TestPart::Unit) || options.wants(TestPart::E2e);
         let is_built = !has_tests || run.step("build", |_| TestRun::build(options));
@@ -208,7 +207,10 @@ fn prepare(run: &mut TestRun<'_>, options: &TestOptions) -> bool {
             .unwrap_or_else(|panic| resume_unwind(panic))
         {
             Ok(missing) => run.not_installed = missing,
-            Err(error) => return run.step("setup", |_| Err(error)),
+            Err(error) => {
+                run.step("setup", |_| Err(error));
+                failed.extend(options.parts().filter(|part| !part.needs().is_empty()));
+            }
         }
         is_built
     })

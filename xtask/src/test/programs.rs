@@ -13,6 +13,7 @@ use super::case::TestCase;
 use crate::process;
 
 /// The arguments of cargo that build the product as the tests run it, and the end-to-end tests.
+/// With those, cargo also builds the programs for the soak and the pictures.
 pub const BUILD_E2E: &str = "build --profile test --workspace --locked \
                              --bin heartprobe --bin heartprobe-agent --test e2e";
 

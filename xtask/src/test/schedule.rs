@@ -148,13 +148,18 @@ pub fn run(
     let (sender, ended) = mpsc::channel();
     let (mut measured_at, mut times) = (Instant::now(), CpuTimes::now());
     thread::scope(|scope| {
+        let mut result = Ok(());
         let mut build = Some(scope.spawn(|| {
             lower_priority(NICE);
             build_more()
         }));
         while build.is_some() || lanes.iter().any(|lane| lane.running + lane.queue.len() > 0) {
             if let Some(build) = build.take_if(|build| build.is_finished()) {
-                let more = build.join().unwrap_or_else(|panic| resume_unwind(panic))?;
+                let more = build.join().unwrap_or_else(|panic| resume_unwind(panic));
+                let more = more.unwrap_or_else(|error| {
+                    result = Err(error);
+                    Vec::new()
+                });
                 known += more.len();
                 enqueue(&mut lanes, more);
                 let [.., computing] = &mut lanes;
@@ -184,7 +189,7 @@ pub fn run(
                 report(&case, outcome, time, known);
             }
         }
-        Ok(())
+        result
     })
 }
 

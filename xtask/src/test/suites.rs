@@ -119,6 +119,12 @@ impl TestRun<'_> {
             return self.cannot("network namespaces and eBPF need root");
         }
         let mut cases = build_cases(&programs_with(&OF_ALL_ENGINES)?, &OF_ALL_ENGINES)?;
+        for file in OF_ALL_ENGINES {
+            ensure!(
+                cases.iter().any(|case| case.matches(&[file])),
+                "there is no test {file}"
+            );
+        }
         let output = Command::new(&self.daemon).arg("check-kernel").output()?;
         let printed = String::from_utf8_lossy(&output.stdout);
         let line = printed.lines().find(|line| line.starts_with(check));
