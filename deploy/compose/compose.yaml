@@ -34,7 +34,7 @@ services:
       - prometheus:/prometheus
 
   grafana:
-    image: grafana/grafana:12.1.0
+    image: grafana/grafana:12.1.4
     restart: unless-stopped
     ports: ["127.0.0.1:3000:3000"]
     environment:

@@ -112,8 +112,8 @@ fn convert(rules: &str) -> Result<Value> {
     Ok(json!({"apiVersion": 1, "groups": groups.collect::<Vec<_>>()}))
 }
 
-/// Has each metric without a range keep its last value for two minutes. Before version 12, Grafana has no `keep_firing_for`, and
-/// resolves an alert as soon as its query returns nothing.
+/// Has each metric without a range keep its last value for two minutes. Before 12.1.2, Grafana
+/// ignores `keepFiringFor` in files, and resolves an alert as soon as its query returns nothing.
 fn bridge_failed_scrapes(expression: &str) -> String {
     let bridged = expression.split("heartprobe_").skip(1).map(|part| {
         let name = part
@@ -271,6 +271,15 @@ mod tests {
             assert!(before.len() + after.len() <= 400, "{expression}");
             assert_eq!(&bridge_failed_scrapes(expression), expression);
         }
+    }
+
+    #[test]
+    fn pinned_grafana_reads_keep_firing_for() {
+        let compose = include_str!("../../deploy/compose/compose.yaml");
+        let (_, rest) = compose.split_once("grafana/grafana:").unwrap();
+        let numbers = rest.lines().next().unwrap().split('.');
+        let version: Vec<u32> = numbers.map(|number| number.parse().unwrap()).collect();
+        assert!(version >= vec![12, 1, 2], "{version:?}");
     }
 
     #[test]
