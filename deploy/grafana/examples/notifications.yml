@@ -4,10 +4,21 @@ apiVersion: 1
 contactPoints:
   - orgId: 1
     name: pager
-    receivers: [{uid: heartprobe-pager, type: webhook, settings: {url: "http://127.0.0.1:9080/pager"}}]
+    receivers:
+      - uid: heartprobe-pager
+        type: webhook
+        settings:
+          url: "http://127.0.0.1:9080/pager"
+          # The default title joins all labels, and Discord refuses more than 256 characters.
+          title: '[{{ .Status | toUpper }}] {{ or .CommonAnnotations.summary .CommonLabels.alertname | printf "%.200s" }}'
   - orgId: 1
     name: tickets
-    receivers: [{uid: heartprobe-tickets, type: webhook, settings: {url: "http://127.0.0.1:9080/tickets"}}]
+    receivers:
+      - uid: heartprobe-tickets
+        type: webhook
+        settings:
+          url: "http://127.0.0.1:9080/tickets"
+          title: '[{{ .Status | toUpper }}] {{ or .CommonAnnotations.summary .CommonLabels.alertname | printf "%.200s" }}'
   - orgId: 1
     name: dead-mans-switch
     receivers: [{uid: heartprobe-alive, type: webhook, settings: {url: "http://127.0.0.1:9080/alive"}, disableResolveMessage: true}]

@@ -4,7 +4,13 @@ apiVersion: 1
 contactPoints:
   - orgId: 1
     name: heartprobe
-    receivers: [{uid: heartprobe-webhook, type: webhook, settings: {url: $HEARTPROBE_WEBHOOK_URL}}]
+    receivers:
+      - uid: heartprobe-webhook
+        type: webhook
+        settings:
+          url: $HEARTPROBE_WEBHOOK_URL
+          # The default title joins all labels, and Discord refuses more than 256 characters.
+          title: '[{{ .Status | toUpper }}] {{ or .CommonAnnotations.summary .CommonLabels.alertname | printf "%.200s" }}'
 muteTimes:
   - orgId: 1
     name: always

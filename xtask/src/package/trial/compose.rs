@@ -3,7 +3,7 @@
 use std::{fs, path::Path, process::Command};
 
 use anyhow::{Context as _, Result, ensure};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{container::Bundle, printed, until_it_prints, workplace};
 use crate::{
@@ -29,6 +29,7 @@ pub fn run(root: &Path, release: &Release, compose: &Path) -> Result<()> {
     }
 
     check_webhook(&mut read)?;
+    check_titles(root, &folder)?;
 
     // Its files stand side by side in the container.
     for (source, target) in binds(&services["prometheus"]) {
@@ -78,6 +79,35 @@ fn check_webhook(read_model: &mut Command) -> Result<()> {
             mounted == expected && grafana["environment"][VARIABLE] == url,
             "{grafana:#}"
         );
+    }
+    Ok(())
+}
+
+/// Renders the titles of Grafana's contact points with Alertmanager, whose templates Grafana uses.
+fn check_titles(root: &Path, folder: &Path) -> Result<()> {
+    let amtool = setup::program(root, "amtool").context("there is no amtool")?;
+    for (name, index) in [("webhook", 0), ("notifications", 0), ("notifications", 1)] {
+        let file = folder.join(format!("deploy/grafana/examples/{name}.yml"));
+        let file: Value = serde_saphyr::from_str(&fs::read_to_string(file)?)?;
+        let title = &file["contactPoints"][index]["receivers"][0]["settings"]["title"];
+        let title = title.as_str().context("a contact point has no title")?;
+        for (annotations, expected) in [
+            (json!({"summary": "ü".repeat(300)}), "ü".repeat(200)),
+            // The alerts of one notification have different summaries.
+            (json!({}), "Down".to_owned()),
+        ] {
+            let data = json!({
+                "status": "resolved",
+                "commonLabels": {"alertname": "Down"},
+                "commonAnnotations": annotations,
+            });
+            fs::write(folder.join("alert.json"), data.to_string())?;
+            let mut render = Command::new(&amtool);
+            render.current_dir(folder).args(["template", "render"]);
+            render.args(["--template.glob=*.tmpl", "--template.data=alert.json"]);
+            let rendered = printed(render.args(["--template.text", title]))?;
+            ensure!(rendered == format!("[RESOLVED] {expected}"), "{rendered}");
+        }
     }
     Ok(())
 }
