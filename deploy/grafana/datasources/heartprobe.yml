@@ -5,6 +5,7 @@ datasources:
     uid: heartprobe
     type: prometheus
     access: proxy
+    # The Prometheus of docs/getting-started.md has port 19090
     url: http://localhost:9090
     jsonData:
       httpMethod: POST

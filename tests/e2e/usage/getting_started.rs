@@ -148,25 +148,23 @@ impl Machine {
 
 #[test]
 fn getting_started_leads_to_a_message() {
-    require_root!("prometheus", "prometheus-alertmanager", "python3");
+    require_root!(
+        "prometheus",
+        "promtool",
+        "prometheus-alertmanager",
+        "python3"
+    );
     let net = Net::new();
     net.reject_pings(true);
     net.monitor.ip(&format!("addr add 192.0.2.1/24 dev {WIRE}"));
     net.fleet.ip(&format!("addr add 192.0.2.10/24 dev {WIRE}"));
     let [monitor, host] = [&net.monitor, &net.fleet].map(Machine::start);
     let blocks = blocks("docs/getting-started.md");
-    assert!(
-        blocks
-            .last()
-            .unwrap()
-            .output
-            .as_ref()
-            .unwrap()
-            .contains("/pager firing")
-    );
+    let last_output = blocks.iter().rev().find_map(|block| block.output.as_ref());
+    assert!(last_output.unwrap().contains("/pager firing"));
     let own_files = "/etc/prometheus/{prometheus,alertmanager}.yml";
     monitor.succeed(&format!(
-        "mkdir -p /etc/prometheus; echo mine | tee {own_files}"
+        "mkdir -p /etc/prometheus /etc/grafana/provisioning; echo mine | tee {own_files}"
     ));
     let mut key = String::new();
     for block in blocks {
@@ -183,6 +181,12 @@ fn getting_started_leads_to_a_message() {
         }
     }
     assert_eq!(monitor.succeed(&format!("cat {own_files}")), "mine\nmine\n");
+
+    let seen_by_grafana = monitor.succeed(
+        "url=$(sed -n 's/^ *url: //p' /etc/grafana/provisioning/datasources/heartprobe.yml)
+        promtool query instant $url heartprobe_monitor_info",
+    );
+    assert!(seen_by_grafana.contains("=> 1"), "{seen_by_grafana}");
 }
 
 #[test]
