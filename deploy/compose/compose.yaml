@@ -2,6 +2,8 @@
 # List your hosts in config/heartprobe.yml, then:  docker compose up --detach
 # To be notified, first put HEARTPROBE_WEBHOOK_URL into the file .env: docs/alerting.md
 # The three web ports are open to this machine alone. Grafana's first login is admin, admin.
+# On Linux, prefer compose.host.yaml. Behind this file's bridge the monitor uses no eBPF, and calls
+# all hosts dead when this machine's link is down.
 name: heartprobe
 
 services:

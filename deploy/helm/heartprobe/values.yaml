@@ -17,6 +17,7 @@ monitor:
   # More options of `heartprobe run`, such as --web.external-url=https://monitor.example.org
   args: []
   # Use the node's network, as root with the capabilities for eBPF: for large fleets, and for agents outside of Kubernetes.
+  # Without it a monitor uses no eBPF, and takes a failure of its node's link for the death of its hosts.
   hostNetwork: false
   storage:
     size: 3Gi

@@ -18,6 +18,7 @@ const PROGRAM: &str = "/usr/bin/heartprobe";
 
 /// The files that get the program's version.
 const COMPOSE: &str = "compose/compose.yaml";
+const HOST_COMPOSE: &str = "compose/compose.host.yaml";
 const CHART: &str = "helm/heartprobe/Chart.yaml";
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
@@ -91,7 +92,7 @@ impl ExtractArgs {
     fn adapt<'a>(&self, name: &str, text: &'a str) -> Cow<'a, str> {
         match name {
             // There are no sources to build from, so it names the released image.
-            COMPOSE => text
+            COMPOSE | HOST_COMPOSE => text
                 .replace(
                     "    build: {context: ../.., dockerfile: Containerfile}\n",
                     "",
@@ -153,7 +154,7 @@ mod tests {
         extract(folder.path(), PROGRAM, false).unwrap();
         let diff = std::process::Command::new("diff")
             .args(["--recursive", "--exclude=debian", "--exclude=copyright"])
-            .args(["--exclude=compose.yaml", "--exclude=Chart.yaml"])
+            .args(["--exclude=compose*.yaml", "--exclude=Chart.yaml"])
             .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy"))
             .arg(folder.path())
             .output()
@@ -166,13 +167,15 @@ mod tests {
     fn compose_file_and_chart_name_this_version_and_need_no_sources() {
         let folder = tempfile::tempdir().unwrap();
         extract(folder.path(), PROGRAM, false).unwrap();
-        let [compose, chart] =
-            [COMPOSE, CHART].map(|name| fs::read_to_string(folder.path().join(name)).unwrap());
+        let [bridge, host, chart] = [COMPOSE, HOST_COMPOSE, CHART]
+            .map(|name| fs::read_to_string(folder.path().join(name)).unwrap());
         let image = format!("image: ${{HEARTPROBE_IMAGE:-localhost/heartprobe:{VERSION}}}\n");
-        assert!(
-            compose.contains(&image) && !compose.contains("build:"),
-            "{compose}"
-        );
+        for compose in [bridge, host] {
+            assert!(
+                compose.contains(&image) && !compose.contains("build:"),
+                "{compose}"
+            );
+        }
         assert!(
             chart.contains(&format!("\nversion: {VERSION}\n")),
             "{chart}"

@@ -1,4 +1,5 @@
-//! The compose file: Compose reads it, and the monitor runs as it says. Prometheus and Grafana would need their images.
+//! The compose files: Compose reads them, and the monitor runs as they say. Prometheus and Grafana
+//! would need their images.
 
 use std::{fs, path::Path, process::Command};
 
@@ -11,13 +12,71 @@ use crate::{
     setup,
 };
 
-/// Tries the file as `heartprobe extract` writes it.
+/// Tries the files as `heartprobe extract` writes them.
 pub fn run(root: &Path, release: &Release, compose: &Path) -> Result<()> {
     let folder = workplace(root, "compose")?;
     let mut extract = Command::new(&release.native(Product::Full)?.standalone);
     printed(extract.arg("extract").arg(folder.join("deploy")))?;
+    check_titles(root, &folder)?;
+    let bridge = read_model(root, &folder, compose, "compose.yaml")?;
+    let host = read_model(root, &folder, compose, "compose.host.yaml")?;
+    check_host_model(&host, &bridge)?;
+
+    let monitor = &bridge["services"]["monitor"];
+    let mut bundle = unpack(release, &folder.join("bridge"), monitor)?;
+    for (name, value) in monitor["sysctls"].as_object().context("no sysctls")? {
+        bundle.sysctl(name, value);
+    }
+    let volume = bundle.files().join("var/lib/heartprobe");
+    let container = bundle.start()?;
+    let ask = ["heartprobe", "ask", "127.0.0.1"];
+    until_it_prints(&mut container.exec(&ask), "127.0.0.1: up")?;
+    container.stop()?;
+
+    // The other file takes over the volume. The container's network stands in for the machine's.
+    let monitor = &host["services"]["monitor"];
+    let mut bundle = unpack(release, &folder.join("host"), monitor)?;
+    let user = monitor["user"]
+        .as_str()
+        .and_then(|ids| ids.split(':').next());
+    bundle.privileges(&user.context("no user")?.parse()?, &monitor["cap_add"]);
+    bundle.mount(&volume, "/var/lib/heartprobe", "rw");
+    let saved = volume.join("verdicts.json.gz");
+    fs::remove_file(&saved)?;
+    // Replies on loopback are never timed by eBPF, so one target is behind an interface.
+    let config = "groups: [{name: hosts, probe: icmp, targets: [127.0.0.1, 192.0.2.10]}]";
+    fs::write(folder.join("deploy/compose/config/heartprobe.yml"), config)?;
+    let container = bundle.start()?;
+    for line in [
+        "link add eth0 up type veth peer name switch",
+        "link set switch up",
+        "address add 192.0.2.1/24 dev eth0",
+    ] {
+        printed(container.in_network(Path::new("ip"))?.args(line.split(' ')))?;
+    }
+    until_it_prints(&mut container.exec(&ask), "127.0.0.1: up")?;
+    let mut status = container.exec(&["heartprobe", "status"]);
+    until_it_prints(&mut status, "timed by eBPF")?;
+    container.stop()?;
+    ensure!(saved.is_file(), "the monitor cannot write to its volume");
+    Ok(())
+}
+
+/// Unpacks the image, with the command and the mounts of the monitor's service.
+fn unpack(release: &Release, folder: &Path, monitor: &Value) -> Result<Bundle> {
+    let mut bundle = Bundle::unpack(release, Product::Full, folder)?;
+    bundle.arguments(&monitor["command"]);
+    for (source, target) in binds(monitor) {
+        bundle.mount(source, target, "ro");
+    }
+    Ok(bundle)
+}
+
+/// Returns a file as Compose understands it, after checking what it mounts.
+fn read_model(root: &Path, folder: &Path, compose: &Path, file: &str) -> Result<Value> {
     let mut read = Command::new(compose);
     read.current_dir(folder.join("deploy/compose"));
+    read.env("COMPOSE_FILE", file).arg("--profile=archive");
     let model = printed(read.args(["config", "--format", "json"]))?;
     let model: Value = serde_json::from_str(&model)?;
     let services = &model["services"];
@@ -29,7 +88,6 @@ pub fn run(root: &Path, release: &Release, compose: &Path) -> Result<()> {
     }
 
     check_webhook(&mut read)?;
-    check_titles(root, &folder)?;
 
     // Its files stand side by side in the container.
     for (source, target) in binds(&services["prometheus"]) {
@@ -44,19 +102,35 @@ pub fn run(root: &Path, release: &Release, compose: &Path) -> Result<()> {
             .arg(folder.join("prometheus.yml")),
     )?;
     ensure!(checked.contains("1 rule files found"), "{checked}");
+    Ok(model)
+}
 
-    let monitor = &services["monitor"];
-    let mut bundle = Bundle::unpack(release, Product::Full, &folder)?;
-    bundle.arguments(&monitor["command"]);
-    for (source, target) in binds(monitor) {
-        bundle.mount(source, target, "ro");
+/// Checks that the host file listens on loopback, and has the images and volumes of the other.
+fn check_host_model(host: &Value, bridge: &Value) -> Result<()> {
+    for (pointer, expected) in [
+        ("/monitor/network_mode", "host"),
+        ("/monitor/command/2", "127.0.0.1:9862"),
+        ("/prometheus/network_mode", "host"),
+        (
+            "/prometheus/command/2",
+            "--web.listen-address=127.0.0.1:9090",
+        ),
+        ("/grafana/network_mode", "host"),
+        ("/grafana/environment/GF_SERVER_HTTP_ADDR", "127.0.0.1"),
+        ("/postgres/ports/0/host_ip", "127.0.0.1"),
+    ] {
+        let found = host["services"].pointer(pointer).and_then(Value::as_str);
+        ensure!(found == Some(expected), "{pointer} is {found:?}");
     }
-    for (name, value) in monitor["sysctls"].as_object().context("no sysctls")? {
-        bundle.sysctl(name, value);
+    ensure!(host["volumes"] == bridge["volumes"], "the volumes differ");
+    for (name, service) in bridge["services"].as_object().context("no services")? {
+        for key in ["image", "volumes"] {
+            let twin = host["services"][name][key].to_string();
+            let twin: Value = twin.replace(".host.yml", ".yml").parse()?;
+            ensure!(twin == service[key], "the files differ in {name}.{key}");
+        }
     }
-    let container = bundle.start()?;
-    let mut ask = container.exec(&["heartprobe", "ask", "127.0.0.1"]);
-    until_it_prints(&mut ask, "127.0.0.1: up")
+    Ok(())
 }
 
 /// Checks that Grafana provisions the webhook if it gets a URL, and only then.
