@@ -189,7 +189,7 @@ fn each_emptied_list_is_named_for_an_hour_unless_its_group_is_elastic_or_empty()
     let texts = |minute| {
         let subjects = emptied_lists(&metrics, &groups, at(minute)).into_keys();
         let by_id: BTreeMap<_, _> = subjects.map(|own| (own.id, own.title)).collect();
-        Vec::from_iter(by_id.into_values())
+        by_id.into_values().collect::<Vec<_>>()
     };
     assert_eq!(texts(159).len(), 2);
     assert_eq!(texts(161), ["group web has lost all targets of `fra.json`"]);

@@ -178,14 +178,15 @@ impl<'a> Truth<'a> {
             return;
         }
         let renamed = monitors[asked].lists.unwrap_or_default().renamed;
-        for now in (start + SPREAD) as usize..=end as usize {
-            if self.seconds[now].has_amnesia {
+        let seconds = self.seconds.iter_mut().zip(states).take(end as usize + 1);
+        for (facts, state) in seconds.skip((start + SPREAD) as usize) {
+            if facts.has_amnesia {
                 return;
             }
-            for lists in states[now].monitors.iter().filter_map(|own| own.lists) {
+            for lists in state.monitors.iter().filter_map(|own| own.lists) {
                 hosts &= !(lists.renamed ^ renamed);
             }
-            self.seconds[now].in_maintenance |= hosts;
+            facts.in_maintenance |= hosts;
         }
     }
 

@@ -11,7 +11,7 @@ use crate::{
     Headline, IncidentKind, IncidentScope, Pattern, Rule,
     tracker::{
         Clock,
-        contract::Standing,
+        contract::{Downtime, Standing},
         hosts::{
             assign::{Assignment, Decision},
             group_of,
@@ -154,11 +154,7 @@ impl Assignment<'_> {
         failures: &HashMap<u64, Clock>,
     ) -> bool {
         let (name, contract) = (&*shortage.group.name, &self.hosts.contract);
-        let began = contract
-            .groups
-            .none_up
-            .get(name)
-            .and_then(|own| own.since());
+        let began = contract.groups.none_up.get(name).and_then(Downtime::since);
         // New hosts may have been listed just before the page.
         listed.iter().all(|&host| self.hosts.history(host).is_new())
             && !self.should_have_hosts_up(shortage)
