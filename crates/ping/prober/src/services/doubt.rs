@@ -11,7 +11,7 @@ use probe_common::{
     row::{Row, session::sender_nanos},
 };
 
-use super::{ServiceSession, Services, sources::MAX_COMPARED};
+use super::{ServiceSession, Services};
 
 /// A sender whose beats have the identity of a service, and do not count for that service.
 #[derive(Clone, Copy)]
@@ -25,10 +25,12 @@ struct OtherSender {
 }
 
 impl OtherSender {
-    fn may_belong_to(self, known: &ServiceSession, row: &Row) -> bool {
+    fn may_belong_to(self, known: &ServiceSession, row: &Row, state: State) -> bool {
         let last = Moment(row.newest_beat().at);
-        // A machine that was running under another boot at the last beat is another host.
+        // A machine that was running under another boot at the last beat is another host. Only
+        // the same boot ends an outage, because a namesake may reboot at any time.
         let is_other_host = self.is_listed
+            || state == State::Dead
             || known.beats_from == BeatsFrom::Target
             || row.boot() != 0 && self.booted.is_some_and(|booted| booted < last);
         known.memory.epoch == 0 || row.boot() != 0 && self.shares_boot || !is_other_host
@@ -67,8 +69,11 @@ impl Services {
                 shares_boot: row.boot() == message.boot,
                 booted: boot_time(message.boot, message.time, at),
             };
-            if sender.may_belong_to(known, row) {
+            if sender.may_belong_to(known, row, sessions.state(number)) {
                 let expiry = at + known.policy.limits(message.session).timeout;
+                if known.stray_until <= at {
+                    known.first_stray_expiry = expiry;
+                }
                 known.stray_until = known
                     .stray_until
                     .max(expiry)
@@ -94,7 +99,6 @@ impl Services {
         if is_bound || !is_unheard && !known.is_late(last, now) {
             return false;
         }
-        let is_dead = sessions.state(number) == State::Dead;
         let may_have_its_beats = |namesake: ServiceIndex| {
             let Some(other) = self.get(namesake).filter(|other| other.memory.epoch != 0) else {
                 return false;
@@ -109,24 +113,20 @@ impl Services {
             // Containers share a boot, but their senders run side by side.
             let has_overlapped = !is_unheard && other.since + timeout < Moment(last.at);
             let sender = OtherSender {
-                // Sources are not saved, and a restart of the monitor must not end an outage.
-                is_listed: other.sends_from_own_address() || is_dead && other.arrival.is_none(),
+                is_listed: other.sends_from_own_address(),
                 shares_boot: boot == row.boot() || other.memory.senders.latest(row.boot()) != 0,
                 booted: boot_time(boot, sender_nanos(newest.time), at),
             };
-            is_beating && !has_overlapped && sender.may_belong_to(known, row)
+            is_beating
+                && !has_overlapped
+                && sender.may_belong_to(known, row, sessions.state(number))
         };
-        let namesakes = || self.sources.namesakes(known.name);
-        // The namesakes beyond the limit are not compared, so less evidence must do.
-        let is_undecided = namesakes().count() == MAX_COMPARED
-            && (is_unheard
-                || !is_dead
-                    && namesakes()
-                        .take(1)
-                        .any(|first| sessions.is_ambiguous(first, now)));
-        now < known.stray_until
-            || is_undecided
-            || namesakes()
+        // Strays that arrived beside the service's own beats have another sender.
+        let has_strays =
+            now < known.stray_until && (is_unheard || Moment(last.at) <= known.first_stray_expiry);
+        let namesakes = self.sources.namesakes(known.name);
+        has_strays
+            || namesakes
                 .filter(|&other| other != number)
                 .any(may_have_its_beats)
     }

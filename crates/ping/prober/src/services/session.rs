@@ -51,6 +51,8 @@ pub(crate) struct ServiceSession {
     pub(super) since: Moment,
     /// Until when a beat that may have been its own excuses its silence.
     pub(super) stray_until: Moment,
+    /// When the first of an unbroken series of such beats expired.
+    pub(super) first_stray_expiry: Moment,
     /// A second sender, if there is one.
     pub(super) duplicate: Option<Box<DuplicateSender>>,
     /// The first beat of the current sender that counts.
@@ -98,6 +100,7 @@ impl ServiceSession {
             wants_acks: false,
             since: now,
             stray_until: Moment(0),
+            first_stray_expiry: Moment(0),
             duplicate: None,
             first_seq: 0,
             settled: 0,

@@ -17,7 +17,7 @@ use probe_common::{
 use super::{DirectoryChange, ServiceSession, Services};
 
 /// Bounds the work for one beat, because each of thousands of sites may have an `sql-1`.
-pub(super) const MAX_COMPARED: usize = 64;
+const MAX_COMPARED: usize = 64;
 
 const LAST: ServiceIndex = ServiceIndex(u32::MAX);
 

@@ -35,7 +35,7 @@ fn fleet(services: &[&str]) -> Fleet {
 fn list(world: &mut BeatWorld, services: &[&str]) {
     let fleet = fleet(services);
     world.services.sources.shared_names = fleet.shared_names().clone();
-    for number in [FIRST, OTHER] {
+    for number in (0..services.len().max(2) as u32).map(ServiceIndex) {
         let service = fleet.service(number);
         world.set(number.0, service);
         let sources = service
@@ -222,4 +222,53 @@ fn namesake_that_cannot_be_adopted_is_reported() {
     world.receive(sent(9, 1), 0);
     world.receive(sent(8, 2), 1);
     assert!(world.sessions.is_ambiguous(FIRST, Moment(2 * SECOND)));
+}
+
+#[test]
+fn sender_that_ran_beside_the_service_excuses_no_silence() {
+    let mut world = listed(&["db", "db"]);
+    for second in 1..=900 {
+        if second < 400 {
+            world.receive(sent(9, second), 0);
+        }
+        world.receive(
+            Message {
+                boot: 0,
+                ..sent(5, second)
+            },
+            NAT,
+        );
+    }
+    assert_eq!(doubts(&world, 900), [false, true]);
+}
+
+#[test]
+fn only_a_sender_of_the_same_boot_ends_an_outage() {
+    for (boot, expected) in [(8, false), (0, false), (9, true)] {
+        let mut world = listed(&["db", "db"]);
+        world.receive(sent(9, 100), 0);
+        world
+            .sessions
+            .set_state(FIRST, heartprobe_verdicts::verdict::State::Dead);
+        world.answer_at(
+            Message {
+                boot,
+                ..sent(5, 10)
+            },
+            NAT,
+            Moment(900 * SECOND),
+        );
+        assert_eq!(doubts(&world, 900)[0], expected, "{boot}");
+    }
+}
+
+#[test]
+fn many_namesakes_excuse_no_silence() {
+    let mut world = BeatWorld::empty();
+    world.rows.resize_with(72, Row::default);
+    world.sessions = Sessions::new(70, 2);
+    list(&mut world, &["db"; 70]);
+    world.receive(sent(9, 100), 1);
+    world.sessions.set_ambiguous(FIRST, Moment(1_000 * SECOND));
+    assert_eq!(doubts(&world, 900), [false; 2]);
 }
