@@ -7,7 +7,7 @@ use heartprobe_pipeline::Supervision;
 use heartprobe_web::ReloadRequest;
 use tokio::{signal::unix::Signal, sync::mpsc, time::interval};
 
-use super::{Daemon, changes::Progress, link_check, loading, reload::PendingReload};
+use super::{Daemon, changes::Progress, link_check, loading, moved_hosts, reload::PendingReload};
 
 /// How often the daemon checks that probers and publisher run, and whether interfaces have lost frames.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -31,6 +31,7 @@ impl Daemon {
         );
         let mut link_checks = link_check::start(self.monitor.live.clone());
         let mut supervision = Supervision::default();
+        let mut events = self.monitor.live.events.subscribe();
         let mut look = interval(CHECK_INTERVAL);
         let mut again = interval(INTERFACE_INTERVAL);
         let mut adopt = interval(ADOPTION_INTERVAL);
@@ -55,6 +56,7 @@ impl Daemon {
                     anyhow::ensure!(!self.features.has_failed(), "the thread of a feature has ended");
                     supervision.check(&self.monitor.live, &self.monitor.metrics)?;
                     self.router.poll_frame_losses(&mut self.monitor);
+                    moved_hosts::recheck(&mut events, &self.fleet, &self.names);
                 }
                 Ok(()) = self.router.network.changed() => self.router.update_network(&mut self.monitor),
                 Some(check) = link_checks.recv() => self.router.use_link_check(&mut self.monitor, &check),

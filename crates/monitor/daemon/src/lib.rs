@@ -16,6 +16,7 @@ mod link_check;
 mod load;
 mod loading;
 mod maintenance;
+mod moved_hosts;
 mod planner;
 mod reload;
 mod restart_settings;

@@ -9,7 +9,7 @@ use std::{
 use futures_util::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use heartprobe_os::supervisor::{self, Duty};
 use tokio::{
-    sync::watch,
+    sync::{mpsc, watch},
     time::{MissedTickBehavior, interval, sleep_until},
 };
 
@@ -38,6 +38,7 @@ const MOST_LOGGED: usize = 3;
 #[derive(Debug)]
 pub struct NameFollower {
     wanted: watch::Sender<WantedNames>,
+    rechecks: mpsc::UnboundedSender<Box<str>>,
     addresses: watch::Receiver<Arc<Addresses>>,
     vanished: watch::Receiver<Arc<VanishedNames>>,
 }
@@ -55,11 +56,17 @@ impl NameFollower {
     pub fn start() -> Self {
         let (wanted, names) = watch::channel(WantedNames::default());
         let (found, addresses) = watch::channel(Arc::default());
+        let (rechecks, suspects) = mpsc::unbounded_channel();
         let task = LookupTask::new(found);
         let vanished = task.vanished.subscribe();
-        tokio::spawn(supervisor::task("names", Duty::Auxiliary, task.run(names)));
+        tokio::spawn(supervisor::task(
+            "names",
+            Duty::Auxiliary,
+            task.run(names, suspects),
+        ));
         Self {
             wanted,
+            rechecks,
             addresses,
             vanished,
         }
@@ -77,6 +84,12 @@ impl NameFollower {
             .map(|(name, interval)| (name.into(), interval))
             .collect();
         self.wanted.send_modify(|wanted| wanted.names = names);
+    }
+
+    /// Looks a name up again before its TTL ends, because its host may have moved.
+    pub fn recheck(&self, name: &str) {
+        // The task ends only by a panic, which the supervisor reports.
+        let _ = self.rechecks.send(name.into());
     }
 
     /// Retries the failed names at once.
@@ -134,7 +147,11 @@ impl LookupTask {
         }
     }
 
-    async fn run(mut self, mut wanted: watch::Receiver<WantedNames>) {
+    async fn run(
+        mut self,
+        mut wanted: watch::Receiver<WantedNames>,
+        mut suspects: mpsc::UnboundedReceiver<Box<str>>,
+    ) {
         let mut check = interval(CHECK);
         check.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -163,6 +180,7 @@ impl LookupTask {
                         self.vanished.send_replace(vanished.into());
                     }
                 }
+                Some(name) = suspects.recv() => self.names.recheck(&name),
                 Some((name, answer)) = self.lookups.next() => self.end(&name, answer),
                 () = sleep_until(wake.unwrap_or_else(Instant::now).into()), if wake.is_some() => {}
             }

@@ -55,6 +55,8 @@ struct LookedUpName {
     interval: Duration,
     /// The next lookup; `None` during one.
     due: Option<Instant>,
+    /// The earliest next lookup, however short the TTL; `None` unless the last one succeeded.
+    earliest: Option<Instant>,
 }
 
 impl LookedUpName {
@@ -139,6 +141,19 @@ impl Names {
         }
     }
 
+    /// Looks a name up as soon as the shortest TTL would allow.
+    pub fn recheck(&mut self, name: &str) {
+        let name: Arc<str> = name.to_ascii_lowercase().into();
+        if let Some(known) = self.known.get_mut(&name)
+            && let (Some(due), Some(earliest)) = (known.due, known.earliest)
+            && earliest < due
+        {
+            known.due = Some(earliest);
+            self.queue.remove(&(due, name.clone()));
+            self.queue.insert((earliest, name));
+        }
+    }
+
     /// Makes every name due at once, and discards the lookups in progress.
     pub fn expire(&mut self, now: Instant) {
         self.queue.clear();
@@ -179,6 +194,7 @@ impl Names {
             }) if certain.is_some() => Err(reason),
             answer => answer,
         };
+        known.earliest = answer.is_ok().then(|| now + MIN_TTL.max(known.interval));
         let pause = match answer {
             Ok(found) => {
                 (known.failures, known.vanished) = (0, None);

@@ -260,3 +260,16 @@ fn all_addresses_follow_the_answers_of_their_family() {
         assert_eq!(*names.addresses().all()["db"], ips(all));
     }
 }
+
+#[test]
+fn recheck_shortens_a_ttl_to_the_minimum_and_keeps_a_backoff() {
+    let now = Instant::now();
+    let mut names = names(&["a.example"], now);
+    look_up(&mut names, Ok(found("192.0.2.1", MINUTE)));
+    names.recheck("A.example");
+    assert_eq!(names.next_due(), Some(now + MIN_TTL));
+    look_up(&mut names, Err(Unresolved::NoAnswer("timeout".into())));
+    let backoff = names.next_due();
+    names.recheck("a.example");
+    assert_eq!(names.next_due(), backoff);
+}
