@@ -47,6 +47,7 @@ pub(super) struct Debt {
     pub history: History,
     pub is_announced: bool,
     /// Whether it was out of service without having announced a restart, even within an allowance.
+    /// Not set for announced hosts, whose saved form stays short.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_failed: bool,
     /// Present while it counts for rule 3, or for the page that it caused.

@@ -185,7 +185,8 @@ impl Hosts {
                 .and_then(|own| own.symptom.as_ref())
                 .is_some_and(|own| own.kind == IncidentKind::Unwatched);
             let departure = Debt {
-                has_failed: history.past != Past::NeverAnswered
+                has_failed: self.contract.census.standing(host) != Standing::Announced
+                    && history.past != Past::NeverAnswered
                     && history.downtime.since().is_some()
                     && (is_unwatched || history.allowance.is_zero()),
                 services: trouble.map(|own| own.services.clone()).unwrap_or_default(),
