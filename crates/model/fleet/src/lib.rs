@@ -310,6 +310,11 @@ impl Class {
         })
     }
 
+    /// Returns the longest time from a target's return until it is `up`.
+    pub fn time_to_recover(&self) -> Duration {
+        self.interval * u32::from(self.policy.up_after) + self.timeout
+    }
+
     /// Returns the longest time from a healthy target's death until it has missed `pings` (at least 2) in a row.
     pub fn time_to_miss(&self, pings: u32) -> Duration {
         let plain = self.interval * pings + self.timeout;

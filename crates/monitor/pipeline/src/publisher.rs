@@ -262,7 +262,7 @@ impl Publisher {
         let recovery_time = self
             .class_of(number)
             .filter(|_| matches!(number, TargetOrService::Target(_)))
-            .map(|class| class.interval * u32::from(class.policy.up_after) + class.timeout);
+            .map(Class::time_to_recover);
         if let Some(cluster) = &mut self.cluster {
             cluster.set_opinion(number.row(&self.live), state, cause, recovery_time);
         }

@@ -34,9 +34,11 @@ impl PauseWait {
             self.resumed.get_or_insert(now);
         }
         self.resumed.take_if(|resumed| {
-            let recovery =
-                |own: &Class| own.interval * u32::from(own.policy.up_after) + own.timeout;
-            let longest = classes.iter().map(recovery).max().unwrap_or_default();
+            let longest = classes
+                .iter()
+                .map(Class::time_to_recover)
+                .max()
+                .unwrap_or_default();
             now.since(*resumed) >= (longest + MARGIN).min(MAX_WAIT)
         });
         self.resumed.is_some()

@@ -74,7 +74,7 @@ impl UnsignedVetoes {
 
 /// Returns the time after which all monitors vote `up` on a host that is back.
 fn time_to_agree(class: &Class) -> Duration {
-    class.interval * u32::from(class.policy.up_after) + class.timeout + EXCHANGE_TIME
+    class.time_to_recover() + EXCHANGE_TIME
 }
 
 /// Returns what this monitor's vote rests on. The veto has this `age`.
