@@ -17,7 +17,7 @@ pub const UMASK: Mode = Mode::from_raw_mode(0o022);
 /// The highest signal number of Linux.
 const MAX_SIGNAL: i32 = 64;
 
-/// Gives the command the same surroundings, whoever starts it.
+/// Resets the environment variables, signals, umask and terminal that the command would inherit.
 pub fn isolate(command: &mut Command) -> &mut Command {
     for (name, _) in env::vars_os() {
         if is_preference(&name.to_string_lossy()) {

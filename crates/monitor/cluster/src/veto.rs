@@ -22,7 +22,7 @@ pub struct Veto {
 
 impl Veto {
     /// Returns the veto among these votes, if there is one. If the host `had_veto`, the undecided
-    /// observers count for the majority, because the loss of a monitor is no recovery.
+    /// observers count for the majority, so that losing a monitor does not end the page.
     pub fn among(votes: VoteCount, rules: VotingRules, had_veto: bool) -> Option<Self> {
         let against = votes.of(&[State::Dead, State::Zombie, State::Unknown]);
         if against == 0 || votes.reached() == 0 || votes.is_witnessed() || votes.is_alone(rules) {
