@@ -135,6 +135,9 @@ fn emptied_lists(
     let mut emptied = metrics
         .files
         .emptied(&(now - EMPTIED_TIME..now + EMPTIED_TIME));
+    if emptied.is_empty() {
+        return BTreeMap::new();
+    }
     let empty = metrics.files.empty_groups();
     let fixed = groups
         .iter()

@@ -134,8 +134,9 @@ impl Alert<'_> {
         if !self.is_page() || self.is_about_a_group() {
             return 0;
         }
-        let suspects = self.suspects(truth) & !truth.scenario.settings.elastic();
-        if self.suspects(truth).count_ones() <= self.notice.affected {
+        let all = self.suspects(truth);
+        let suspects = all & !truth.scenario.settings.elastic();
+        if all.count_ones() <= self.notice.affected {
             suspects
         } else {
             suspects & self.detected(truth, self.written)

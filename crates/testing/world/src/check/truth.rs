@@ -146,9 +146,10 @@ impl<'a> Truth<'a> {
                 known = 0;
             } else if now >= DETECTION {
                 let works = |own: &Facts| own.watched & !own.maybe_unwell() & !own.relisted;
-                known |= truth.always(now - DETECTION..=now, works);
+                let working = truth.always(now - DETECTION..=now, works);
+                known |= working;
                 if truth.is_calm(now - DETECTION..=now) {
-                    matched |= truth.always(now - DETECTION..=now, works);
+                    matched |= working;
                 }
             }
             truth.seconds[now as usize].known = known;

@@ -184,15 +184,16 @@ impl Hosts {
             let is_unwatched = trouble
                 .and_then(|own| own.symptom.as_ref())
                 .is_some_and(|own| own.kind == IncidentKind::Unwatched);
+            let is_announced = census.standing(host) == Standing::Announced;
             let departure = Debt {
-                has_failed: self.contract.census.standing(host) != Standing::Announced
+                has_failed: !is_announced
                     && history.past != Past::NeverAnswered
                     && history.downtime.since().is_some()
                     && (is_unwatched || history.allowance.is_zero()),
                 services: trouble.map(|own| own.services.clone()).unwrap_or_default(),
                 left,
                 history,
-                is_announced: census.standing(host) == Standing::Announced,
+                is_announced,
                 removed,
                 ..Debt::of(target, groups[fleet.class_of(target).group as usize])
             };
