@@ -3,15 +3,19 @@
 pub mod cluster;
 mod common;
 pub mod csv;
+pub mod delays;
 mod event_stream;
 pub mod events;
 pub mod groups;
+mod heat;
 pub mod incidents;
 mod layout;
 pub mod maintenance;
+mod measures;
 mod monitor;
 pub mod paging;
 pub mod parameters;
+pub(crate) mod scan_cache;
 pub mod selection;
 pub mod services;
 pub mod states;
@@ -57,6 +61,7 @@ pub(super) fn router() -> Router<Arc<WebState>> {
     let unknown = || async { Problem(StatusCode::NOT_FOUND, "there is no such path".to_owned()) };
     // Large answers are also compressed on the thread that searches.
     let searches = common::router()
+        .merge(delays::router())
         .merge(groups::router())
         .merge(services::router())
         .merge(states::router())

@@ -40,7 +40,12 @@ use tokio::{
 
 pub use self::links::ExternalLink;
 use self::{
-    api::{cluster::ClusterReader, states::LastStates},
+    api::{
+        cluster::ClusterReader,
+        delays::{DelayFilter, DelayReport},
+        scan_cache::ScanCache,
+        states::LastStates,
+    },
     coding::Coding,
     page::View,
 };
@@ -127,6 +132,7 @@ pub async fn serve(listener: TcpListener, mut web: Web, stop: impl Future<Output
         scrapes,
         alert_scrapes: Arc::new(Semaphore::new(SCRAPES)),
         states: LastStates::default(),
+        delays: ScanCache::default(),
         stopping: stopping.clone(),
     });
     server::serve(listener, access, router(shared, routes), stop).await;
@@ -143,6 +149,7 @@ pub struct WebState {
     /// A scrape of only the alerts must not wait behind large ones.
     alert_scrapes: Arc<Semaphore>,
     states: LastStates,
+    delays: ScanCache<DelayFilter, DelayReport>,
     /// Only scrapes subscribe. The server waits for subscribers, and must not wait for a search that holds this state.
     stopping: watch::Sender<bool>,
 }

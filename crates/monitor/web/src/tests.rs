@@ -1,5 +1,6 @@
 mod badge;
 mod common;
+mod delays;
 mod events;
 mod known_dead;
 mod names;

@@ -9,7 +9,7 @@ use heartprobe_verdicts::verdict::State;
 use serde::Deserialize;
 
 /// A selector as it is written. Only the fleet tells what some of them mean.
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct Selector(String);
 
 impl Selector {

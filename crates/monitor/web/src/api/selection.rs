@@ -5,7 +5,7 @@ use std::{cmp::Reverse, net::IpAddr, ops::Range};
 use axum::http::StatusCode;
 use heartprobe_fleet::{Fleet, Target, matchers::LabelMatchers};
 use heartprobe_http::problem::Problem;
-use heartprobe_live::overview::Overview;
+use heartprobe_live::{overview::Overview, readings::TargetReading};
 use heartprobe_os::threads;
 use heartprobe_rows::marks::union;
 use heartprobe_verdicts::verdict::State;
@@ -13,7 +13,7 @@ use probe_common::index::TargetIndex;
 use regex::{Regex, RegexBuilder};
 use serde::Deserialize;
 
-use super::parameters::StateList;
+use super::{measures, parameters::StateList};
 
 /// What wanted targets have.
 #[derive(Default)]
@@ -160,7 +160,16 @@ pub enum Order {
     /// Those in the worst state, and of these the newest.
     Worst,
     /// Those whose last round trip took longest.
+    #[serde(alias = "rtt")]
     Slowest,
+    /// The highest jitter first.
+    Jitter,
+    /// The highest loss first.
+    Loss,
+    /// Targets that have ever answered first.
+    Answered,
+    /// As `Newest`, but targets behind a dead parent come last.
+    Causes,
     /// By name.
     Name,
 }
@@ -175,7 +184,15 @@ impl Order {
     ) -> Vec<TargetIndex> {
         let since = |index| Reverse(overview.verdict(index).since());
         let severity = |index| Reverse(overview.verdict(index).state().severity());
-        let rtt = |index| Reverse(overview.reading(index).and_then(|reading| reading.rtt()));
+        let highest = |measure: fn(&TargetReading<'_>) -> Option<f64>| {
+            move |index| {
+                let value = overview
+                    .reading(index)
+                    .and_then(|reading| measure(&reading));
+                // The bits of non-negative floats sort like their values.
+                (Reverse(value.map_or(0, |value| value.to_bits() + 1)), index)
+            }
+        };
         let name = |index| {
             overview
                 .fleet
@@ -188,7 +205,17 @@ impl Order {
                 let worst = targets.map(|index| ((severity(index), since(index)), index));
                 first(worst, part)
             }
-            Self::Slowest => first(targets.map(|index| (rtt(index), index)), part),
+            Self::Slowest => first(targets.map(highest(measures::rtt)), part),
+            Self::Jitter => first(targets.map(highest(measures::jitter)), part),
+            Self::Loss => first(targets.map(highest(measures::loss)), part),
+            Self::Answered => {
+                let answered = highest(|reading| (reading.pongs() > 0).then_some(1.0));
+                first(targets.map(answered), part)
+            }
+            Self::Causes => {
+                let key = |index| (overview.is_behind_dead_parent(index), since(index));
+                first(targets.map(|index| (key(index), index)), part)
+            }
             Self::Name => first(targets.map(|index| (name(index), index)), part),
         }
     }

@@ -20,8 +20,10 @@ use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
 
 use super::{
+    heat::Heat,
     layout::{self, Part, Zones},
     paging::{Novelty, is_down},
+    scan_cache::ScanCache,
 };
 use crate::{WebState, representation::Representation};
 
@@ -47,6 +49,7 @@ pub struct LastStates {
     groups: FleetCache<Vec<Part>>,
     /// By the labels that make a zone.
     pub(super) zones: FleetCache<Mutex<HashMap<Vec<String>, Zones>>>,
+    pub(super) heat: ScanCache<Heat, String>,
 }
 
 /// What an answer depends on, apart from the fleet.
@@ -66,6 +69,8 @@ pub(super) struct Alphabet {
     /// Count from `A` for targets that are down and unannounced, and from `I` for old deaths.
     #[serde(default)]
     pub paging: bool,
+    /// Add a second character for each target, with its delay or loss.
+    pub heat: Option<Heat>,
 }
 
 /// The states of all targets.
@@ -75,6 +80,9 @@ pub struct FleetStates {
     pub fleet: u64,
     /// All groups, in the order of the configuration.
     pub groups: Vec<GroupStates>,
+    /// The upper bound of each step of `heat`, if that is requested.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub heat_bounds: Vec<f64>,
 }
 
 /// The states of a group's targets.
@@ -87,6 +95,9 @@ pub struct GroupStates {
     /// How many of its targets are in maintenance until they are up.
     #[serde(default)]
     pub known_dead: u64,
+    /// If requested, a character for each target: `0` plus its step, or `-` if it has no value.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub heat: String,
 }
 
 /// Returns the state in which people see the target with this character: one behind a dead parent looks dead.
@@ -206,17 +217,21 @@ fn read(live: &Live, last: &LastStates, alphabet: Alphabet) -> FleetStates {
         last.groups.get(fleet, || layout::by_group(fleet)),
         characters(&overview, alphabet),
     );
-    let states = parts.iter().map(|part| part.pick(&all));
+    let heat = alphabet
+        .heat
+        .map(|heat| heat.characters(&overview, &last.heat));
     let known_dead = overview.count_by_group(overview.known_dead().map(|(index, _)| index));
-    let groups = fleet.groups.iter().zip(states).zip(known_dead);
+    let groups = fleet.groups.iter().zip(parts.iter()).zip(known_dead);
     let groups = groups.filter(|((group, _), _)| !group.gone);
     FleetStates {
         fleet: fleet.version,
+        heat_bounds: alphabet.heat.map(Heat::bounds).unwrap_or_default().to_vec(),
         groups: groups
-            .map(|((group, states), known_dead)| GroupStates {
+            .map(|((group, part), known_dead)| GroupStates {
                 known_dead,
                 group: group.name.to_string(),
-                states,
+                states: part.pick(&all),
+                heat: heat.as_ref().map(|all| part.pick(all)).unwrap_or_default(),
             })
             .collect(),
     }

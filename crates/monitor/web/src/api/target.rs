@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     answer,
     cluster::VoteReport,
+    measures,
     targets::{PathReport, TargetSummary},
 };
 use crate::WebState;
@@ -84,13 +85,12 @@ impl TargetDetail {
     }
 
     fn new(overview: &Overview<'_>, reading: &TargetReading<'_>) -> Self {
-        let recent = reading.recent_rtts().into_iter();
         let path = |(source_port, loss)| PathReport { source_port, loss };
         Self {
             summary: TargetSummary::new(overview, reading),
             interval_seconds: reading.class.interval.as_secs_f64(),
             late_after_seconds: reading.class.late_after.as_secs_f64(),
-            recent_rtt_seconds: recent.map(|rtt| rtt.map(|rtt| rtt.as_secs_f64())).collect(),
+            recent_rtt_seconds: measures::last_pings(reading, usize::MAX),
             opinion: reading.opinion().name().to_owned(),
             votes: Vec::new(),
             paths: reading.paths().map(path).collect(),

@@ -21,7 +21,7 @@ use probe_common::index::{ServiceIndex, TargetIndex};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    answer,
+    answer, measures,
     paging::PagingReport,
     parameters::{PageSize, Position, Selector, StateList},
     selection::{Order, TargetMatcher, TextMatcher, find_group},
@@ -93,6 +93,14 @@ pub struct TargetSummary {
     pub memory_used: Option<f64>,
     /// Its services.
     pub services: Vec<ServiceReport>,
+    /// The mean absolute difference between consecutive round-trip times of its last 90 pings, s;
+    /// `null` if it does not answer, or if the fleet is too large to keep them.
+    pub jitter_seconds: Option<f64>,
+    /// The mean round-trip time since the start, s, if it has a histogram.
+    pub rtt_mean_seconds: Option<f64>,
+    /// The round-trip times (s) of its last pings if requested, oldest first; `null`: missed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sparkline: Vec<Option<f64>>,
 }
 
 /// What became of pings.
@@ -169,6 +177,9 @@ struct TargetFilter {
     skip: Position,
     /// Which come first; usually they are in the order of the configuration.
     order: Option<Order>,
+    /// With up to this many of their last pings.
+    #[serde(default)]
+    sparkline: u8,
 }
 
 pub(super) fn router() -> Router<Arc<WebState>> {
@@ -214,10 +225,14 @@ impl ServiceReport {
 }
 
 impl TargetSummary {
-    /// Describes the target with this number, whichever monitors observe it.
-    fn of(overview: &Overview<'_>, index: TargetIndex) -> Option<Self> {
+    /// Describes the target with this number, whichever monitors observe it. Its sparkline has up
+    /// to `pings` pings.
+    pub(super) fn of(overview: &Overview<'_>, index: TargetIndex, pings: usize) -> Option<Self> {
         match overview.reading(index) {
-            Some(reading) => Some(Self::new(overview, &reading)),
+            Some(reading) => Some(Self {
+                sparkline: measures::last_pings(&reading, pings),
+                ..Self::new(overview, &reading)
+            }),
             None => Some(Self::elsewhere(overview, &overview.target(index)?)),
         }
     }
@@ -243,6 +258,9 @@ impl TargetSummary {
             missed: 0,
             pings: None,
             rtt_seconds: None,
+            jitter_seconds: None,
+            rtt_mean_seconds: None,
+            sparkline: Vec::new(),
             rtt_quantiles: None,
             worst_path: None,
             cpu_load: None,
@@ -260,7 +278,6 @@ impl TargetSummary {
         // Afterwards they would look like the present.
         let answers = reading.answers();
         let [cpu_load, memory_used] = reading.health().map(|share| share.filter(|_| answers));
-        let rtt = reading.rtt().filter(|_| answers);
         let pings = PingReport {
             sent: reading.pings(),
             answered: reading.pongs(),
@@ -272,6 +289,10 @@ impl TargetSummary {
                 Some((share.to_string(), histogram.quantile(share)?.as_secs_f64()))
             });
             quantiles.collect()
+        });
+        let rtt_mean_seconds = reading.rtt_histogram().and_then(|histogram| {
+            let count: u64 = histogram.buckets.into_iter().map(u64::from).sum();
+            Some(histogram.sum_ns.checked_div(count)? as f64 / 1e9)
         });
         let worst_path = reading.worst_path().and_then(|worst| {
             Some(PathReport {
@@ -293,16 +314,16 @@ impl TargetSummary {
                 .and_then(|index| PagingReport::of(overview, index)),
             flapping: reading.is_flapping(),
             lossy: reading.is_lossy(),
-            loss: reading
-                .loss()
-                .ratio()
-                .filter(|_| answers || reading.is_lossy()),
+            loss: measures::loss(reading),
             mtu_limit: reading.mtu().limit(),
             usual_rtt_seconds: reading.baseline().usual().map(|usual| usual.as_secs_f64()),
             elsewhere: false,
             missed: reading.missed(),
             pings: reading.class.pinged.then_some(pings),
-            rtt_seconds: rtt.map(|rtt| rtt.as_secs_f64()),
+            rtt_seconds: measures::rtt(reading),
+            jitter_seconds: measures::jitter(reading),
+            rtt_mean_seconds,
+            sparkline: Vec::new(),
             rtt_quantiles,
             worst_path,
             cpu_load,
@@ -374,7 +395,7 @@ fn find(overview: &Overview<'_>, filter: &TargetFilter) -> Result<TargetPage, Pr
         fleet: overview.fleet.version,
         next: next.filter(|_| has_more).map(|next| next.to_string()),
         targets: targets
-            .filter_map(|index| TargetSummary::of(overview, index))
+            .filter_map(|index| TargetSummary::of(overview, index, filter.sparkline.into()))
             .collect(),
     })
 }

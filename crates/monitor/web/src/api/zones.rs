@@ -15,10 +15,11 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     answer,
+    heat::Heat,
     layout::{self, Zones},
     parameters::Selector,
     selection::{TargetMatcher, find_group},
-    states::{Alphabet, StatesKind, characters},
+    states::{Alphabet, LastStates, StatesKind, characters},
 };
 use crate::WebState;
 
@@ -38,6 +39,8 @@ struct ZoneQuery {
     /// As for `/api/v1/states`.
     #[serde(default)]
     paging: bool,
+    /// As for `/api/v1/states`.
+    heat: Option<Heat>,
 }
 
 /// The states of all targets.
@@ -47,6 +50,9 @@ struct ZoneStates {
     levels: Vec<String>,
     /// Sorted by their values.
     zones: Vec<Zone>,
+    /// As in `/api/v1/states`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    heat_bounds: Option<&'static [f64]>,
 }
 
 /// The targets with the same values of these labels.
@@ -57,6 +63,9 @@ struct Zone {
     values: Arc<[String]>,
     /// A character for each target, as in `/api/v1/states`.
     states: String,
+    /// As in `/api/v1/states`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    heat: Option<String>,
 }
 
 pub(super) fn router() -> Router<Arc<WebState>> {
@@ -81,6 +90,7 @@ async fn get_zones(
     let alphabet = Alphabet {
         behind: query.behind,
         paging: query.paging,
+        heat: query.heat,
     };
     let labels = query.label.map(|label| label.read(&overview.fleet));
     let labels = labels.transpose()?;
@@ -97,7 +107,13 @@ async fn get_zones(
             .filter(|&(index, target)| matcher.matches(&overview, index, target));
         let zones = layout::by_labels(fleet, &mut wanted, &levels);
         matcher.check()?;
-        return Ok(answer(&read(&overview, &zones, levels, alphabet)));
+        return Ok(answer(&read(
+            &overview,
+            &shared.states,
+            &zones,
+            levels,
+            alphabet,
+        )));
     }
     let kind = StatesKind {
         levels: Some(levels.len()),
@@ -109,24 +125,30 @@ async fn get_zones(
         let mut layouts = layouts.lock().unwrap_or_else(PoisonError::into_inner);
         let arrange = || layout::by_labels(fleet, &mut fleet.iter(), &levels);
         let zones = layouts.entry(levels.clone()).or_insert_with(arrange);
-        read(&overview, zones, levels, alphabet)
+        read(&overview, &shared.states, zones, levels, alphabet)
     })?;
     Ok(states.answer(&headers))
 }
 
 fn read(
     overview: &Overview<'_>,
+    last: &LastStates,
     zones: &Zones,
     levels: Vec<String>,
     alphabet: Alphabet,
 ) -> ZoneStates {
     let all = characters(overview, alphabet);
+    let heat = alphabet
+        .heat
+        .map(|heat| heat.characters(overview, &last.heat));
     let zones = zones.iter().map(|(values, part)| Zone {
         values: values.clone(),
         states: part.pick(&all),
+        heat: heat.as_ref().map(|all| part.pick(all)),
     });
     ZoneStates {
         zones: zones.collect(),
+        heat_bounds: alphabet.heat.map(Heat::bounds),
         levels,
     }
 }

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::*;
 
-fn json(server: &Server, path: &str) -> Value {
+pub(super) fn json(server: &Server, path: &str) -> Value {
     let answer = server.get(&format!("/api/v1/{path}"));
     assert_eq!(answer.status, 200, "{path}: {}", answer.text());
     serde_json::from_str(answer.text()).unwrap()
