@@ -209,6 +209,19 @@ fn failed_start_is_tried_at_once_after_a_reload() {
 }
 
 #[test]
+fn page_is_retried_for_as_long_as_its_incident_is_open() {
+    const TEN_HOURS: u64 = 36_000;
+    let mut leader = Leader::new(MessageFormat::Ntfy);
+    leader.show([sized("a", 20)]);
+    leader.run(TEN_HOURS, Err(FailureKind::Transient));
+    assert_eq!(leader.run(600, Ok(())), ["start 20"]);
+
+    leader.end("a");
+    leader.run(TEN_HOURS, Err(FailureKind::Transient));
+    assert!(leader.run(600, Ok(())).is_empty());
+}
+
+#[test]
 fn another_routing_key_is_another_receiver_but_another_instance_is_not() {
     let mut leader = Leader::new(pagerduty("old"));
     leader.show([sized("a", 20)]);
