@@ -161,6 +161,11 @@ impl Notices {
         self.unknown.clear();
     }
 
+    /// Returns whether an incident stays open only to see whether the recovery lasts.
+    pub fn is_recovering(&self, id: &str) -> bool {
+        self.open.get(id).is_some_and(|watch| watch.affected == 0)
+    }
+
     /// Returns the messages that are due at `now`, given the `orders` so far.
     pub fn due(
         &mut self,

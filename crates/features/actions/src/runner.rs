@@ -385,8 +385,11 @@ impl RuleRunner {
                     || verdicts.still_holds(rule, wait, event, overview, observation, now))
         };
         let room = most.min(MAX_CONCURRENT - self.running);
+        let refreshes_alerts = self.refreshes_alerts();
         let may_start = |orders: &TargetOrders| {
+            let is_reminder = orders.waiting.is_empty() && !refreshes_alerts;
             (!self.is_cut_off || is_about_quorum(&orders.newest))
+                && !(is_reminder && self.notices.is_recovering(&orders.newest.target))
                 && (leads || self.backup.may_send(orders, now))
                 && may_start(orders, still_holds)
         };

@@ -222,6 +222,19 @@ fn page_is_retried_for_as_long_as_its_incident_is_open() {
 }
 
 #[test]
+fn reminders_pause_while_all_hosts_are_back() {
+    // Alertmanager needs the repetitions to keep the alert.
+    for (format, while_back) in [(MessageFormat::Slack, 0), (MessageFormat::Alertmanager, 3)] {
+        let mut leader = Leader::new(format);
+        Arc::make_mut(&mut leader.runner.rule).repeat = Some(Duration::from_secs(100));
+        for (affected, messages) in [(1, 3), (0, while_back), (1, 3)] {
+            leader.show([sized("a", affected)]);
+            assert_eq!(leader.run(300, Ok(())), vec!["start 1"; messages]);
+        }
+    }
+}
+
+#[test]
 fn another_routing_key_is_another_receiver_but_another_instance_is_not() {
     let mut leader = Leader::new(pagerduty("old"));
     leader.show([sized("a", 20)]);
