@@ -369,12 +369,13 @@ impl Director {
                 .then_some((index, pings))
         });
         let dead: Vec<_> = dead.collect();
-        for observation in &mut self.observations {
-            observation.follow(fleet, now);
-            observation.follow_dead(&dead, now);
-        }
+        let [steering, notifying] = &mut self.observations;
+        steering.follow(fleet, now);
+        steering.follow_dead(&dead, now);
+        notifying.follow(fleet, now);
+        notifying.copy_dead(steering);
         if self.shared_orders.are_shared() {
-            self.observations[0].share_stale(now);
+            steering.share_stale(now);
         }
     }
 

@@ -28,7 +28,8 @@ pub struct Observation {
     moved: HashMap<TargetIndex, Moment>,
     /// When groups got the targets of a list that was unread. These may have verdicts of the last run.
     completed: HashMap<Arc<str>, Moment>,
-    dead: HashMap<TargetIndex, DeadHost>,
+    /// In ascending order.
+    dead: Arc<Vec<(TargetIndex, DeadHost)>>,
     stale_votes: Arc<StaleVotes>,
 }
 
@@ -62,7 +63,7 @@ impl Observation {
 
     /// Tells the other monitors for which dead hosts this one lacks fresh pings at `now`.
     pub fn share_stale(&self, now: Moment) {
-        let stale = self.dead.iter().filter_map(|(&index, host)| {
+        let stale = self.dead.iter().filter_map(|&(index, host)| {
             let target = self.fleet.target(index)?;
             (!host.is_fresh(self.fleet.class_of(target), now)).then(|| self.fleet.key_of(target))
         });
@@ -91,16 +92,21 @@ impl Observation {
         self.moved.extend(moved.map(|(index, _)| (index, now)));
     }
 
-    /// Takes the ping states of all dead hosts at `now`, to find those that no ping reaches.
+    /// Takes the ping states of all dead hosts at `now`, in ascending order, to find those that no
+    /// ping reaches.
     pub fn follow_dead(&mut self, dead: &[(TargetIndex, PingState)], now: Moment) {
+        let mut before = self.dead.iter().peekable();
         let hosts = dead.iter().filter_map(|&(index, pings)| {
             let class = self.fleet.class_of(self.fleet.target(index)?);
-            let mut host = self.dead.get(&index).copied().unwrap_or(DeadHost {
+            while before.next_if(|known| known.0 < index).is_some() {}
+            let known = before.next_if(|known| known.0 == index);
+            let new = DeadHost {
                 pings,
                 changed: now,
                 hidden: Moment(0),
                 sparse: 0,
-            });
+            };
+            let mut host = known.map_or(new, |known| known.1);
             if host.pings != pings {
                 host.sparse = if host.hidden > host.changed {
                     host.sparse + 1
@@ -116,7 +122,14 @@ impl Observation {
             }
             class.pinged.then_some((index, host))
         });
-        self.dead = hosts.collect();
+        let mut all = Vec::with_capacity(dead.len());
+        all.extend(hosts);
+        self.dead = all.into();
+    }
+
+    /// Takes the dead hosts from an observation that follows them.
+    pub fn copy_dead(&mut self, other: &Self) {
+        self.dead = other.dead.clone();
     }
 
     /// Returns whether a target, or one of its services, has been observed for so long at `now` that it would have left this
@@ -134,9 +147,10 @@ impl Observation {
         let since = self.moved.get(&target).copied().unwrap_or(self.since);
         let completed = self.completed.get(&self.fleet.group_of(known).name);
         let since = since.max(completed.copied().unwrap_or_default());
-        let own = self
-            .dead
-            .get(&target)
+        let position = self.dead.binary_search_by_key(&target, |own| own.0);
+        let own = position
+            .ok()
+            .map(|position| &self.dead[position].1)
             .filter(|host| host.pings.state == State::Dead || !self.stale_votes.are_shared());
         let is_stale = match own {
             Some(host) => service.is_none() && !host.is_fresh(self.fleet.class_of(known), now),

@@ -2,6 +2,7 @@
 
 mod absences;
 mod backup;
+mod candidates;
 mod journal;
 mod verdicts;
 mod writer;
@@ -118,6 +119,7 @@ impl RuleRunner {
             self.undelivered = None;
         }
         self.rule = rule;
+        self.verdicts.reconsider();
         if let Some(webhook) = self.rule.action.webhook() {
             let repeats_ends = self.refreshes_alerts();
             // What a dry run has logged is still owed after a restart without it.

@@ -44,7 +44,7 @@ impl ActionLimits {
 }
 
 /// A target or service that is not up, as a rule sees it.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Candidate {
     /// Which it is.
     pub subject: Subject,
@@ -84,6 +84,8 @@ pub struct Selection {
     absent: HashMap<Subject, Arc<str>>,
     /// The `at_most` under which subjects that are down stay active, even if their group shrinks.
     keeps_down: Option<u8>,
+    /// Until when the same candidates would change nothing.
+    settled_until: Moment,
 }
 
 impl Selection {
@@ -96,6 +98,11 @@ impl Selection {
     pub fn has_matched(&self, subject: &Subject, wait: u64, now: Moment) -> bool {
         let since = self.matching.get(subject).copied().flatten();
         since.is_some_and(|since| now.since(since) >= wait)
+    }
+
+    /// Returns whether the last candidates and limits would change nothing at `now`.
+    pub(crate) fn is_settled(&self, now: Moment) -> bool {
+        now < self.settled_until
     }
 
     /// Sets the candidates that stay active although they are not listed, with their latest groups.
@@ -112,10 +119,12 @@ impl Selection {
     /// Forgets how long states have lasted, because the rule is suspended.
     pub fn pause(&mut self) {
         self.matching.clear();
+        self.settled_until = Moment(0);
     }
 
     /// Notes that the rule acts on a target since `since`, or no longer, because of another monitor or before a restart.
     pub fn take_over(&mut self, subject: Subject, since: Option<Moment>, now: Moment) {
+        self.settled_until = Moment(0);
         let Some(since) = since else {
             if self.active.remove(&subject) {
                 self.leaving.insert(subject, now);
@@ -137,9 +146,14 @@ impl Selection {
     ) -> Vec<(Subject, Option<Moment>)> {
         let is_old = |&start: &Moment| Duration::from_nanos(now.since(start)) >= MINUTE;
         while self.starts.pop_front_if(|start| is_old(start)).is_some() {}
+        self.settled_until = self.starts.front().map_or(now, |&start| start) + MINUTE;
         self.leaving.retain(|subject, since| {
             let group = groups.get(&subject.target().group);
-            group.is_some_and(|group| now.since(*since) < group.recovery)
+            let until = group.map_or(now, |group| Moment(since.0.saturating_add(group.recovery)));
+            if now < until {
+                self.settled_until = self.settled_until.min(until);
+            }
+            now < until
         });
         let before = std::mem::take(&mut self.matching);
         let watched = candidates
@@ -228,6 +242,9 @@ impl Selection {
         let ended = self.active.difference(&active);
         decision.ended = ended.cloned().collect();
         self.active = active;
+        if !decision.started.is_empty() || !decision.ended.is_empty() {
+            self.settled_until = now;
+        }
         decision
     }
 
@@ -245,6 +262,9 @@ impl Selection {
             let is_new = !self.active.contains(&subject);
             if !is_new || since.is_some_and(|since| now.since(since) >= wait) {
                 matching.push((is_new, since, subject));
+            } else if let Some(since) = since {
+                let due = Moment(since.0.saturating_add(wait));
+                self.settled_until = self.settled_until.min(due);
             }
         }
         matching.sort_unstable();

@@ -152,6 +152,25 @@ fn restart_rule() -> Arc<ActionRule> {
 }
 
 #[test]
+fn changed_rule_applies_although_no_verdict_changes() {
+    let rule = restart_rule();
+    let mut actor = Actor::new(&rule, Vec::new());
+    actor.runner.leads = true;
+    actor.observe([Some(State::Dead); HOSTS], 0);
+    let mut now = Moment(WAIT * MS);
+    for (at_most, group, expected) in [(25, "web", 1), (75, "web", 3), (75, "db", 0)] {
+        let mut changed = ActionRule::clone(&rule);
+        (changed.limits.at_most, changed.scope.groups) = (at_most, vec![group.into()]);
+        actor.runner.follow(changed.into(), now);
+        for _ in 0..3 {
+            now = now + MS;
+            actor.poll(now);
+            assert_eq!(actor.runner.orders.started().count(), expected);
+        }
+    }
+}
+
+#[test]
 fn flapping_host_returns_to_service_when_settled() {
     let rule = restart_rule();
     let mut actor = Actor::new(&rule, Vec::new());

@@ -73,6 +73,11 @@ fn find_alias(
 }
 
 impl Absences {
+    /// Returns whether all active subjects were listed under their own names at the last poll.
+    pub fn is_empty(&self) -> bool {
+        self.unlisted.is_empty() && self.aliases.is_empty()
+    }
+
     /// Adds the `active` subjects that rest or have moved to the `candidates`, in place of their
     /// successors. Returns them with their latest groups.
     pub fn hold(

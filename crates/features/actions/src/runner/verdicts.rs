@@ -1,21 +1,68 @@
 //! Decides which targets or services a rule with `trigger: verdicts` acts on.
 
-use std::{collections::BTreeSet, sync::Arc};
-
-use heartprobe_fleet::{Fleet, ServiceId};
-use heartprobe_live::{
-    events::Subject,
-    overview::{Overview, SubjectReading},
+use std::{
+    collections::{BTreeSet, HashSet},
+    sync::Arc,
 };
-use heartprobe_time::Moment;
-use heartprobe_verdicts::verdict::State;
 
-use super::absences::Absences;
+use heartprobe_fleet::Fleet;
+use heartprobe_live::overview::Overview;
+use heartprobe_time::Moment;
+
+use super::{
+    absences::Absences,
+    candidates::{Match, RuleView},
+};
 use crate::{
-    Action, ActionEvent, ActionRule, Coverage, Orders, ReportedState, Selection,
+    Action, ActionEvent, ActionRule, Coverage, Orders, Selection,
     observation::Observation,
     selection::{Candidate, Decision},
 };
+
+/// What a decision was based on. It is not made again while all of this stays the same.
+struct Inputs {
+    wait: Option<u64>,
+    matches: Vec<Match>,
+    lingering: Vec<Candidate>,
+}
+
+impl Inputs {
+    /// Reads the inputs, and returns them with all candidates.
+    fn read(
+        view: &RuleView<'_>,
+        wait: Option<u64>,
+        selection: &Selection,
+    ) -> (Self, Vec<Candidate>) {
+        let matches: Vec<_> = view.matches().collect();
+        let mut unmatched: HashSet<_> = selection.active().iter().collect();
+        let candidates = matches.iter().filter_map(|found| {
+            let candidate = view.candidate(found)?;
+            let is_active = unmatched.remove(&candidate.subject);
+            (is_active || found.is_observed).then_some(candidate)
+        });
+        let mut candidates: Vec<_> = candidates.collect();
+        let lingering = unmatched
+            .into_iter()
+            .filter_map(|subject| view.lingering(subject));
+        let lingering: Vec<_> = lingering.collect();
+        candidates.extend_from_slice(&lingering);
+        (
+            Self {
+                wait,
+                matches,
+                lingering,
+            },
+            candidates,
+        )
+    }
+
+    fn are_current(&self, view: &RuleView<'_>, wait: Option<u64>) -> bool {
+        let is_same = |last: &Candidate| view.lingering(&last.subject).as_ref() == Some(last);
+        self.wait == wait
+            && view.matches().eq(self.matches.iter().copied())
+            && self.lingering.iter().all(is_same)
+    }
+}
 
 /// What a rule has concluded from verdicts.
 #[derive(Default)]
@@ -23,6 +70,8 @@ pub struct VerdictWatch {
     pub selection: Selection,
     fleet: Arc<Fleet>,
     coverage: Coverage,
+    /// Those of the last decision; `None` if the rule has changed since.
+    inputs: Option<Inputs>,
     absences: Absences,
     /// The groups that have reached `at_most`.
     full: BTreeSet<Arc<str>>,
@@ -39,8 +88,14 @@ impl VerdictWatch {
         self.skipped
     }
 
+    /// Has the next poll start afresh, because the rule has changed.
+    pub fn reconsider(&mut self) {
+        self.inputs = None;
+    }
+
     /// Decides which actions start and end. `wait` is for how long a state must last, ns; a monitor that does not lead passes `None`,
-    /// and only times the states, to take over without a gap.
+    /// and only times the states, to take over without a gap. Returns `None` if there is nothing to
+    /// decide.
     pub fn decide(
         &mut self,
         rule: &ActionRule,
@@ -50,11 +105,29 @@ impl VerdictWatch {
         observation: &Observation,
         now: Moment,
     ) -> Option<Decision> {
-        if !Arc::ptr_eq(&self.fleet, &overview.fleet) {
+        if self.inputs.is_none() || !Arc::ptr_eq(&self.fleet, &overview.fleet) {
             self.fleet = overview.fleet.clone();
             self.coverage = Coverage::of(&rule.scope, &self.fleet);
+            self.inputs = None;
         }
-        let mut candidates = self.candidates(rule, overview, observation, now);
+        let view = RuleView {
+            rule,
+            coverage: &self.coverage,
+            overview,
+            observation,
+            now,
+        };
+        if self.selection.is_settled(now)
+            && self.absences.is_empty()
+            && self
+                .inputs
+                .as_ref()
+                .is_some_and(|last| last.are_current(&view, wait))
+        {
+            return None;
+        }
+        let (inputs, mut candidates) = Inputs::read(&view, wait, &self.selection);
+        self.inputs = Some(inputs);
         if matches!(rule.action, Action::Command(_)) {
             let held = self.absences.hold(
                 (rule, orders),
@@ -111,105 +184,6 @@ impl VerdictWatch {
         let service = services.find(|(_, service)| event.service.as_deref() == Some(&service.name));
         let state = event.to.state().unwrap_or_default();
         observation.is_enough(index, service.map(|(_, service)| service), state, now)
-    }
-
-    /// Returns the subjects that match the rule and were observed for long enough. Active subjects also stay candidates while they
-    /// are not up, flap, or may be in an unread list.
-    fn candidates(
-        &self,
-        rule: &ActionRule,
-        overview: &Overview<'_>,
-        observation: &Observation,
-        now: Moment,
-    ) -> Vec<Candidate> {
-        let active = self.selection.active();
-        let lossy = if rule.states.contains(&ReportedState::Lossy) {
-            overview.lossy_targets()
-        } else {
-            Vec::new()
-        };
-        let targets = self.coverage.targets.iter().filter_map(|&index| {
-            let verdict = overview.verdict(index);
-            let in_maintenance = overview.maintenance.contains_key(&index);
-            let reason = rule.reason(
-                verdict.state(),
-                lossy.binary_search(&index).is_ok(),
-                in_maintenance,
-            )?;
-            // The selection remembers when it first saw a condition.
-            let since = if reason == ReportedState::Lossy {
-                now
-            } else {
-                verdict.since()
-            };
-            let subject = Subject::Target(self.fleet.id_of(self.fleet.target(index)?));
-            let is_observed = observation.is_enough(index, None, verdict.state(), now);
-            (is_observed || active.contains(&subject)).then(|| Candidate {
-                subject,
-                since: (!rule.waits(in_maintenance)).then_some(since),
-                is_up: false,
-            })
-        });
-        let windows = overview.own.live.maintenance.current();
-        let services = self.coverage.services.iter().filter_map(|&index| {
-            let verdict = overview.service_verdict(index);
-            let service = self.fleet.service(index)?;
-            // A known dead service stays so when something else fails on its host.
-            let mut own = windows
-                .iter()
-                .filter(|window| window.service() == Some(&service.name));
-            let in_maintenance = overview.maintenance.contains_key(&service.target)
-                || verdict.state() == State::Dead
-                    && own.any(|window| {
-                        self.fleet
-                            .host_of(service)
-                            .is_some_and(|host| window.lists(self.fleet.key_of(host)))
-                    });
-            rule.reason(verdict.state(), false, in_maintenance)?;
-            let id = ServiceId {
-                target: self.fleet.id_of(self.fleet.host_of(service)?),
-                service: service.name.clone(),
-            };
-            let subject = Subject::Service(id);
-            let target = service.target;
-            let is_observed = observation.is_enough(target, Some(service), verdict.state(), now);
-            (is_observed || active.contains(&subject)).then(|| Candidate {
-                subject,
-                since: (!rule.waits(in_maintenance)).then(|| verdict.since()),
-                is_up: false,
-            })
-        });
-        let mut candidates: Vec<_> = targets.chain(services).collect();
-        for subject in active {
-            // A target that is no longer judged would never be seen to recover.
-            let is_covered = |known: &SubjectReading<'_>| {
-                rule.scope.contains(&self.fleet, known.target) && self.fleet.judges(known.index)
-            };
-            let known = overview.find(subject);
-            if known.is_none() && self.fleet.is_incomplete(&subject.target().group) {
-                candidates.push(Candidate {
-                    subject: subject.clone(),
-                    since: None,
-                    is_up: false,
-                });
-            }
-            let known = known.filter(is_covered);
-            let is_left = |known: &SubjectReading<'_>| {
-                let reason = rule.reason_for(known);
-                reason.is_none() && (known.is_flapping || !known.verdict.state().is_up())
-            };
-            if let Some(known) = known.filter(is_left) {
-                let group = self.coverage.groups.get(&subject.target().group);
-                let recovery = group.map_or(0, |group| group.recovery);
-                let is_up = known.verdict.state().is_up();
-                candidates.push(Candidate {
-                    subject: subject.clone(),
-                    since: None,
-                    is_up: is_up && now.since(known.verdict.since()) >= recovery,
-                });
-            }
-        }
-        candidates
     }
 
     /// Logs when a group reaches `at_most`, and when it is within the limit again.

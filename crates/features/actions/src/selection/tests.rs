@@ -214,6 +214,40 @@ fn limits_count_what_other_monitors_do() {
 }
 
 proptest! {
+    #[test]
+    fn settled_selection_would_change_nothing(
+        at_most in 1..=100_u8,
+        per_minute in 1..6_u32,
+        wait in 0..30_u64,
+        recovery in 0..30_u64,
+        history in proptest::collection::vec((1..90_u64, any::<[u8; 10]>()), 1..6),
+    ) {
+        let limits = ActionLimits { at_most, per_minute };
+        let groups = members_seen_within(recovery * SECOND, 10);
+        let [mut eager, mut lazy] = [Selection::default(), Selection::default()];
+        let mut now = Moment(0);
+        for (seconds, states) in history {
+            let hosts = states.iter().enumerate().filter(|(_, state)| **state >= 64);
+            let candidates = hosts.map(|(number, &state)| Candidate {
+                subject: host("web", number),
+                since: (state >= 128).then_some(now),
+                is_up: state < 96,
+            });
+            let candidates: Vec<_> = candidates.collect();
+            let mut last = Decision::default();
+            for second in 0..seconds {
+                now = now + SECOND;
+                let decide = |selection: &mut Selection| {
+                    selection.decide(limits, wait * SECOND, &groups, candidates.clone(), now)
+                };
+                if second == 0 || !lazy.is_settled(now) {
+                    last = decide(&mut lazy);
+                }
+                prop_assert_eq!(&last, &decide(&mut eager));
+            }
+        }
+    }
+
     /// Whatever hosts do, however the fleet shrinks and grows, and whenever another monitor leads that knows what this one did,
     /// the limits hold.
     #[test]
