@@ -96,8 +96,6 @@ pub struct TargetSummary {
     /// The mean absolute difference between consecutive round-trip times of its last 90 pings, s;
     /// `null` if it does not answer, or if the fleet is too large to keep them.
     pub jitter_seconds: Option<f64>,
-    /// The mean round-trip time since the start, s, if it has a histogram.
-    pub rtt_mean_seconds: Option<f64>,
     /// The round-trip times (s) of its last pings if requested, oldest first; `null`: missed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sparkline: Vec<Option<f64>>,
@@ -259,7 +257,6 @@ impl TargetSummary {
             pings: None,
             rtt_seconds: None,
             jitter_seconds: None,
-            rtt_mean_seconds: None,
             sparkline: Vec::new(),
             rtt_quantiles: None,
             worst_path: None,
@@ -290,10 +287,6 @@ impl TargetSummary {
             });
             quantiles.collect()
         });
-        let rtt_mean_seconds = reading.rtt_histogram().and_then(|histogram| {
-            let count: u64 = histogram.buckets.into_iter().map(u64::from).sum();
-            Some(histogram.sum_ns.checked_div(count)? as f64 / 1e9)
-        });
         let worst_path = reading.worst_path().and_then(|worst| {
             Some(PathReport {
                 source_port: reading.source_port(worst.path)?,
@@ -322,7 +315,6 @@ impl TargetSummary {
             pings: reading.class.pinged.then_some(pings),
             rtt_seconds: measures::rtt(reading),
             jitter_seconds: measures::jitter(reading),
-            rtt_mean_seconds,
             sparkline: Vec::new(),
             rtt_quantiles,
             worst_path,
