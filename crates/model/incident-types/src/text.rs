@@ -87,6 +87,16 @@ impl Locale {
             let part = if incident.affected > 0 { "mostly " } else { "" };
             format!("{part}recovered at {}", self.time_of_day(eased))
         });
+        // A resolved alert repeats its last text, which must not reduce an outage to its stragglers.
+        if let Some(recovery) = &recovery
+            && incident.recovered.is_none()
+            && headline.is_of_hosts()
+        {
+            summary = format!(
+                "{summary}; {} at the peak, {recovery}",
+                number(incident.peak)
+            );
+        }
         let notes: Vec<_> = repeats
             .into_iter()
             .chain(recovery)
@@ -134,7 +144,8 @@ impl Locale {
             return format!("{}; {} {time}", headline.lasting_cause(), hosts(count));
         }
         let is_as_paged = incident.timeline.len() <= 1 && incident.recovered.is_none();
-        if let Some((_, part)) = headline.tally.split_once(INCLUDING).filter(|_| is_as_paged) {
+        let part = headline.tally.split_once(INCLUDING).map(|(_, part)| part);
+        if let Some(part) = part.filter(|_| is_as_paged) {
             let (down, total) = (number(headline.down), hosts(headline.total));
             let whole = format!(
                 "{}: {down} of {total} {symptom} {time}{INCLUDING}{part}",
@@ -149,17 +160,13 @@ impl Locale {
             // Several targets with one address are one host.
             _ if is_single && incident.evidence.behind == 0 => String::new(),
             IncidentScope::Target(_) | IncidentScope::Other => format!("{} ", hosts(count)),
-            _ => format!("{} of {} ", number(count), hosts(headline.total.max(count))),
+            // The scope's other hosts may be down too, in the incidents of their owners.
+            _ => match part.and_then(|part| part.split_once(' ')) {
+                Some((_, owner)) => format!("{} {owner} ", hosts(count)),
+                None => format!("{} of {} ", number(count), hosts(headline.total.max(count))),
+            },
         };
-        // Its first hosts no longer stand for an outage that has shrunk, or grown to most of its scope.
-        let is_outdated = headline.cause.starts_with(NAMELY)
-            && (count < headline.count
-                || count >= 2 * headline.count && 2 * count > headline.total);
-        let cause = if is_as_paged {
-            &headline.cause
-        } else {
-            headline.lasting_cause()
-        };
+        let cause = current_cause(headline, count, is_as_paged);
         let scope = headline.scope_text();
         let among = format!(" ({})", hosts.trim_end());
         let among = if hosts.is_empty() { "" } else { &among };
@@ -169,11 +176,28 @@ impl Locale {
         {
             Some(loss @ Measurement::Loss { .. }) => format!("{scope} {loss}, {time}{among}"),
             Some(measured) => format!("{scope}: {measured}, {time}{among}"),
-            None if cause.is_empty() || is_outdated => {
+            None if cause.is_empty() => {
                 format!("{scope}: {hosts}{symptom} {time}")
             }
             None => format!("{scope}: {hosts}{symptom} {time}, {cause}"),
         }
+    }
+}
+
+/// Returns what still holds of the cause of an incident that now has `count` hosts.
+fn current_cause(headline: &Headline, count: u32, is_as_paged: bool) -> String {
+    let cause = if is_as_paged {
+        &headline.cause
+    } else {
+        headline.lasting_cause()
+    };
+    // Its first hosts no longer stand for an outage that has shrunk, or grown to most of its scope.
+    let is_outdated =
+        count < headline.count || count >= 2 * headline.count && 2 * count > headline.total;
+    match cause.strip_prefix(NAMELY) {
+        Some(_) if is_outdated => String::new(),
+        Some(names) if (1..count).contains(&headline.count) => format!("at first {names}"),
+        _ => cause.to_owned(),
     }
 }
 
@@ -243,4 +267,64 @@ pub fn hosts(count: u32) -> String {
         number(count),
         if count == 1 { "" } else { "s" }
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Milestone, Severity};
+
+    /// Returns the sentence of an outage in a site, after it had each of these sizes.
+    fn sentence(cause: &str, tally: &str, sizes: &[u32]) -> String {
+        let locale = Locale {
+            zone: TimeZone::UTC,
+            url: String::new(),
+        };
+        let scope = IncidentScope::label("site", "fra");
+        let mut incident = Incident::new(locale.complete(Headline {
+            total: 337,
+            down: 337,
+            count: sizes[0],
+            cause: format!("{cause}{tally}"),
+            tally: tally.to_owned(),
+            ..Headline::draft(IncidentKind::Down, scope, Severity::Critical, 0, 0)
+        }));
+        for &affected in sizes {
+            incident.timeline.push(Milestone { time: 0, affected });
+            (incident.affected, incident.peak) = (affected, incident.peak.max(affected));
+        }
+        incident.eased = (2 * incident.affected <= incident.peak).then_some(60_000);
+        incident.recovered = incident.eased.filter(|_| incident.affected == 0);
+        locale.describe(&mut incident, "");
+        incident
+            .summary
+            .replace(" UTC", "")
+            .replace("site=fra: ", "")
+    }
+
+    #[test]
+    fn names_never_contradict_the_count() {
+        let after = |size| sentence("namely a and 15 more", "", &[16, size]);
+        assert_eq!(
+            [20, 1, 0].map(after),
+            [
+                "20 of 337 hosts down since 00:00, at first a and 15 more",
+                "1 of 337 hosts down since 00:00; 16 at the peak, mostly recovered at 00:01",
+                "16 of 337 hosts down from 00:00 to 00:01, namely a and 15 more",
+            ]
+        );
+    }
+
+    #[test]
+    fn part_of_an_owner_is_never_given_as_the_whole() {
+        let tally = "now 337 of 337 down, including 84 with team=db";
+        assert_eq!(
+            [&[84][..], &[84, 80], &[84, 0]].map(|sizes| sentence("", tally, sizes)),
+            [
+                "337 of 337 hosts down since 00:00, including 84 with team=db",
+                "80 hosts with team=db down since 00:00",
+                "84 hosts with team=db down from 00:00 to 00:01",
+            ]
+        );
+    }
 }
