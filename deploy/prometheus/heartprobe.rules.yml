@@ -5,8 +5,9 @@ groups:
   #
   # last_over_time  An alert continues through failed scrapes, and for a day after its monitor has died.
   # min             An incident that has ended is 0 and its id is never used again, so one monitor that reports the end is enough.
-  # max_over_time   The text has the peak, because the message of a resolved alert repeats its last text.
-  # query           The note, such as the time of recovery, changes. As a label it would make a new alert each time.
+  # max_over_time   The fallback has the peak, because the message of a resolved alert repeats its last text.
+  # query           The monitor's sentence changes. As a label it would make a new alert each time.
+  # else            The fallback, for monitors up to 0.5.0, during failed scrapes, and in Grafana, which cannot query there.
   - name: heartprobe-outages
     rules:
       # Incidents whose 0 may never have been scraped: their cluster went on working for a minute after it last reported them.
@@ -38,7 +39,7 @@ groups:
           and min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="down", target="", scope!="other"}[1d])) > 0
           unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: '{{ $labels.scope }}: {{ if eq $labels.total "0" }}too few working hosts{{ else if match " down, including " (or $labels.cause "") }}{{ reReplaceAll "^.*now | down, including .*" "" $labels.cause }} hosts down{{ else }}{{ $value | printf "%.0f" }} of {{ $labels.total }} hosts down{{ end }} since {{ $labels.since }}{{ with $labels.cause }}{{ if match " down, including " . }}, {{ reReplaceAll "^.* down, including" "including" . }}{{ end }}{{ with reReplaceAll "(; )?now [^;]* down, including .*" "" . }}, {{ . }}{{ end }}{{ end }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}'
+          summary: &hosts '{{ range printf "topk(1, heartprobe_incident_text{id=%q})" $labels.id | query }}{{ .Labels.text }}{{ else }}{{ $labels.scope }}: {{ if eq $labels.total "0" }}too few working hosts{{ else }}{{ if $labels.target }}{{ else if match "namely|including" (or $labels.cause "") }}hosts {{ else }}{{ $value | printf "%.0f" }} of {{ $labels.total }} hosts {{ end }}{{ if eq $labels.kind "service" }}without {{ $labels.service }}{{ else }}{{ $labels.kind }}{{ end }}{{ end }} since {{ $labels.since }}{{ with $labels.cause }}, {{ . }}{{ end }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}{{ end }}'
           description: 'Hosts that have something in common do not answer. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -47,7 +48,7 @@ groups:
           min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="down", target!=""}[1d])) > 0
           unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: '{{ $labels.scope }}: down since {{ $labels.since }}{{ with $labels.cause }}, {{ . }}{{ end }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}'
+          summary: *hosts
           description: 'A host does not answer. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -57,7 +58,7 @@ groups:
           and min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="zombie", scope!="other"}[1d])) > 0
           unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: '{{ $labels.scope }}: {{ if $labels.target }}alive but not serving{{ else }}{{ $value | printf "%.0f" }} of {{ $labels.total }} hosts alive but not serving{{ end }} since {{ $labels.since }}{{ with $labels.cause }}, {{ . }}{{ end }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}'
+          summary: *hosts
           description: 'Several services, or the reflector, are dead. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -67,7 +68,7 @@ groups:
           and min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="service", scope!="other"}[1d])) > 0
           unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: '{{ $labels.scope }}: {{ if $labels.target }}down{{ else }}{{ $value | printf "%.0f" }} of {{ $labels.total }} hosts without {{ $labels.service }}{{ end }} since {{ $labels.since }}{{ with $labels.cause }}, {{ . }}{{ end }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}'
+          summary: *hosts
           description: 'A service sends no heartbeats or reported a failure. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -76,7 +77,7 @@ groups:
           min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="job"}[1d])) > 0
           unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: '{{ $labels.cause }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}'
+          summary: &finding '{{ range printf "topk(1, heartprobe_incident_text{id=%q})" $labels.id | query }}{{ .Labels.text }}{{ else }}{{ $labels.cause }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}{{ end }}'
           description: 'A job failed, did not start or runs too long. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -85,7 +86,7 @@ groups:
           min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="partition"}[1d])) > 0
           unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: '{{ $labels.scope }}: {{ $labels.cause }}, since {{ $labels.since }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}'
+          summary: &measured '{{ range printf "topk(1, heartprobe_incident_text{id=%q})" $labels.id | query }}{{ .Labels.text }}{{ else }}{{ $labels.scope }}: {{ or $labels.cause $labels.kind }}, since {{ $labels.since }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}{{ end }}'
           description: 'Hosts answer the monitor, but do not reach each other. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -94,7 +95,7 @@ groups:
           min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="cluster"}[1d])) > 0
           unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: '{{ $labels.cause }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}'
+          summary: *finding
           description: 'The monitors of another cluster are dead, or do not reach the archive. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -104,7 +105,7 @@ groups:
           min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="unwatched", scope!~"unwatched=(quorum|storage|discovery|reload|overload|notifications)(/.*)?"}[1d])) > 0
           unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: '{{ $labels.cause }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}'
+          summary: *finding
           description: 'The monitor cannot watch some hosts or jobs, and would miss their failure. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -114,7 +115,7 @@ groups:
           min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="certificate"}[1d])) > 0
           unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: '{{ $labels.cause }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}'
+          summary: *finding
           description: 'A certificate expires soon, or has expired. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -124,7 +125,7 @@ groups:
           and min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="loss", target="", scope!="other"}[1d])) > 0
           unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: '{{ $labels.scope }} {{ or $labels.cause "loses pings" }}, since {{ $labels.since }} ({{ $value | printf "%.0f" }} of {{ $labels.total }} hosts){{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}'
+          summary: *measured
           description: 'Hosts that have something in common are alive, but lose pings. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -133,7 +134,7 @@ groups:
           min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="loss", target!=""}[1d])) > 0
           unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: '{{ $labels.scope }} {{ or $labels.cause "loses pings" }}, since {{ $labels.since }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}'
+          summary: *measured
           description: 'A host is alive, but loses pings. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -143,7 +144,7 @@ groups:
           and min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="mtu", scope!="other"}[1d])) > 0
           unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: '{{ $labels.scope }}: {{ or $labels.cause "large packets are lost" }}, since {{ $labels.since }}{{ if not $labels.target }} ({{ $value | printf "%.0f" }} of {{ $labels.total }} hosts){{ end }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}'
+          summary: *measured
           description: 'Hosts answer small pings, but not large ones. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -153,7 +154,7 @@ groups:
           and min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="flapping", scope!="other"}[1d])) > 0
           unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: '{{ $labels.scope }}: {{ if $labels.target }}flapping{{ else }}{{ $value | printf "%.0f" }} of {{ $labels.total }} hosts flapping{{ end }} since {{ $labels.since }}{{ with $labels.cause }}, {{ . }}{{ end }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}'
+          summary: *hosts
           description: 'Hosts go down repeatedly. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -164,7 +165,7 @@ groups:
           and on (id) heartprobe:latency_incidents
           unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: '{{ $labels.scope }}: {{ $labels.cause }}, since {{ $labels.since }} ({{ $value | printf "%.0f" }} of {{ $labels.total }} hosts){{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}'
+          summary: *measured
           description: 'Hosts that have something in common reply much more slowly than usual. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -174,7 +175,7 @@ groups:
           and on (id) heartprobe:latency_incidents
           unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: '{{ $labels.scope }}: {{ $labels.cause }}, since {{ $labels.since }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}'
+          summary: *measured
           description: 'A host replies much more slowly than usual. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -187,7 +188,7 @@ groups:
           unless on (id) heartprobe:dropped_incidents
         for: 10m
         annotations:
-          summary: '{{ $labels.scope }}: {{ if $labels.target }}overloaded{{ else }}{{ $value | printf "%.0f" }} of {{ $labels.total }} hosts overloaded{{ end }} since {{ $labels.since }}{{ with $labels.cause }}, {{ . }}{{ end }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}'
+          summary: *hosts
           description: 'Hosts answer late or report too much load. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -198,7 +199,7 @@ groups:
           unless on (id) heartprobe:dropped_incidents
         for: 10m
         annotations:
-          summary: '{{ $labels.scope }}: {{ if $labels.target }}only partly reachable{{ else }}{{ $value | printf "%.0f" }} of {{ $labels.total }} hosts only partly reachable{{ end }} since {{ $labels.since }}{{ with $labels.cause }}, {{ . }}{{ end }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}'
+          summary: *hosts
           description: 'Hosts are alive, but some or all monitors do not reach them. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -214,7 +215,7 @@ groups:
             floor(log2(max by (id) (max_over_time(heartprobe_incident_affected{scope="other"}[1d]))))
           )
         annotations:
-          summary: 'other: {{ $value | printf "%.0f" }} more hosts with the symptom {{ $labels.kind }} since {{ $labels.since }}{{ with $labels.cause }}, {{ . }}{{ end }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}'
+          summary: '{{ range printf "topk(1, heartprobe_incident_text{id=%q})" $labels.id | query }}{{ .Labels.text }}{{ else }}other: {{ $value | printf "%.0f" }} more hosts with the symptom {{ $labels.kind }} since {{ $labels.since }}{{ with $labels.cause }}, {{ . }}{{ end }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}{{ end }}'
           description: 'These hosts are too many to have an incident each. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 

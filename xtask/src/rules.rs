@@ -33,6 +33,9 @@ const INCIDENT_CANARY: &str =
 /// The alerts that are about failed scrapes, and so must not bridge them.
 const ABOUT_SCRAPES: [&str; 3] = [ABSENT, "HeartprobeClusterAbsent", "HeartprobeMonitorDown"];
 
+/// Ends the part of a summary that quotes the monitor. The fallback follows.
+const END_OF_QUOTE: &str = "{{ .Labels.text }}{{ else }}";
+
 /// Begins the part of a summary that adds the note of an incident.
 const NOTE_QUERY: &str = "{{ range printf";
 
@@ -180,8 +183,9 @@ impl Alert {
         let template = |(name, text): (&String, &String)| {
             // Its templates cannot run queries.
             let text = text
-                .split_once(NOTE_QUERY)
-                .map_or(&**text, |(text, _)| text);
+                .split_once(END_OF_QUOTE)
+                .map_or(&**text, |(_, fallback)| fallback);
+            let text = text.split_once(NOTE_QUERY).map_or(text, |(text, _)| text);
             let caveat = if name == "description" {
                 self.caveat()
             } else {
@@ -280,6 +284,20 @@ mod tests {
         let numbers = rest.lines().next().unwrap().split('.');
         let version: Vec<u32> = numbers.map(|number| number.parse().unwrap()).collect();
         assert!(version >= vec![12, 1, 2], "{version:?}");
+    }
+
+    #[test]
+    fn grafana_gets_the_whole_fallback_without_queries() {
+        for rule in shipped() {
+            let summary = rule["annotations"]["summary"].as_str().unwrap();
+            let count = |word| summary.matches(word).count();
+            assert!(!summary.is_empty() && count("| query") == 0, "{rule}");
+            assert_eq!(
+                count("{{ if ") + count("{{ with "),
+                count("{{ end "),
+                "{summary}"
+            );
+        }
     }
 
     #[test]

@@ -186,7 +186,7 @@ fn maintenance_ends_the_pages_of_groups_that_have_lost_their_hosts() {
     );
     let _alerting = start_alerting(&net, fleet.targets());
     daemon.write("web.json", "[]");
-    receivers.expect_page("group=web: too few working hosts, no host is listed, but min_up is 5");
+    receivers.expect_page("group=web: no host is listed, but min_up is 5");
     printed(
         &net.monitor,
         "maintenance add web --for 1h --reason rebuild",

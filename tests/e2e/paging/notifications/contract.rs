@@ -49,7 +49,7 @@ fn neither_backoff_nor_inventory_nor_maintenance_hides_an_outage() {
     (12..36).for_each(|rack| fleet.kill(&host(rack, 40 + rack)));
     let daemon = Daemon::run_in(files, &net.monitor, &config);
     let _alerting = start_alerting(&net, 3_244 - 24);
-    receivers.expect_page("fleet: 24 of 3244 hosts down");
+    receivers.expect_page("fleet: 24 of 3,244 hosts down");
 
     // A rack comes back, and another one dies. That is the third page for each group.
     fleet.kill(&rack(7));

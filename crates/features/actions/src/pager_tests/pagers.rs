@@ -71,14 +71,14 @@ impl Pagers {
             }
         }
         for incident in &changes.opened {
-            let (alert, text) = alert_of(incident);
+            let alert = alert_of(incident);
             let group_by = between(ROUTES, "group_by: [", "]").split(", ");
             let group: Vec<_> = group_by
                 .map(|name| alert.get(name).cloned().unwrap_or_default())
                 .collect();
             if alert["severity"] == "critical" {
                 if self.firing.values().all(|other| *other != group) {
-                    self.by_rules.push((second, text));
+                    self.by_rules.push((second, incident.summary.clone()));
                 }
                 self.firing.insert(incident.headline.id.clone(), group);
             }
@@ -119,9 +119,9 @@ fn shown_text(format: &MessageFormat, body: &str) -> String {
         .to_owned()
 }
 
-/// Returns the labels of the one shipped rule that selects an incident, and those values that its summary shows. The rules themselves
+/// Returns the labels of the one shipped rule that selects an incident. The rules themselves
 /// are tested with Prometheus.
-fn alert_of(incident: &Incident) -> (BTreeMap<String, String>, String) {
+fn alert_of(incident: &Incident) -> BTreeMap<String, String> {
     let headline = &incident.headline;
     let mut labels = headline.labels.clone();
     let own = [
@@ -150,23 +150,9 @@ fn alert_of(incident: &Incident) -> (BTreeMap<String, String>, String) {
     else {
         panic!("not exactly one rule selects {labels:?}");
     };
-    let summary = between(rule, "summary: ", "\n");
-    let shown = |part: &str, value: String| {
-        if summary.contains(part) {
-            value
-        } else {
-            String::new()
-        }
-    };
-    let text = format!(
-        "{}: {} since then, {}",
-        shown("$labels.scope", headline.scope_text()),
-        shown("$value", incident.affected.to_string()),
-        shown("$labels.cause", headline.cause.clone())
-    );
     labels.insert(
         "alertname".to_owned(),
         rule.lines().next().unwrap().to_owned(),
     );
-    (labels, text)
+    labels
 }

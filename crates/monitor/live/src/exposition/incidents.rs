@@ -1,4 +1,4 @@
-//! The series of incidents. They carry the text of alerts in labels that never change.
+//! The series of incidents. Alerts take their labels from a series that never changes them.
 
 use std::{io, sync::Arc};
 
@@ -9,6 +9,7 @@ use super::{monitor::IDENTITY, text::Text};
 const NAME: &str = "heartprobe_incident_affected";
 const WAVE: &str = "incident_wave";
 const NOTE: &str = "heartprobe_incident_note";
+const TEXT: &str = "heartprobe_incident_text";
 
 pub(super) fn write(text: &mut Text<'_>, incidents: &[Arc<Incident>]) -> io::Result<()> {
     text.family(
@@ -61,6 +62,19 @@ pub(super) fn write(text: &mut Text<'_>, incidents: &[Arc<Incident>]) -> io::Res
             let labels = [("id", &*incident.headline.id), ("note", &*incident.note)];
             text.sample(NOTE, labels, 1)?;
         }
+    }
+    text.family(
+        TEXT,
+        "gauge",
+        "Hosts that an open incident affects now, with its sentence in the label text.",
+    );
+    // By the value, the rules prefer the monitor of a cluster that sees the worst.
+    for incident in incidents
+        .iter()
+        .filter(|incident| incident.headline.ended.is_none())
+    {
+        let labels = [("id", &*incident.headline.id), ("text", &*incident.summary)];
+        text.sample(TEXT, labels, incident.affected.into())?;
     }
     Ok(())
 }

@@ -41,6 +41,18 @@ fn incident_has_one_series_with_the_labels_of_its_scope() {
         "cause=behind tor-r7,exported_kind=edge,id=open,kind=down,rack=r7,scope=rack=r7,severity=critical,since=04:26 UTC,\
          site=fra \"1\",total=81,url=http://mon-1:9862/incidents/open"
     );
+    let texts = &parse(&text(&sample))["heartprobe_incident_text"].series;
+    assert_eq!(
+        texts
+            .iter()
+            .map(|series| series.2 as u32)
+            .collect::<Vec<_>>(),
+        [80, 0]
+    );
+    assert_eq!(
+        texts[0].1,
+        format!("id=open,text={}", incident("open").summary)
+    );
 }
 
 #[test]
