@@ -2,6 +2,7 @@ mod badge;
 mod common;
 mod delays;
 mod events;
+mod incidents;
 mod known_dead;
 mod names;
 mod representation;

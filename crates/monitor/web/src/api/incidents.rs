@@ -303,7 +303,14 @@ async fn get_incident(
         }
     });
     let mut members: Vec<_> = members.collect();
+    let dead_parent = first_step::parent(&incident).filter(|parent| {
+        let index = overview.fleet.find(parent);
+        index.is_some_and(|index| !overview.verdict(index).state().is_up())
+    });
     sort_by_rank(&mut members, |member| {
+        if Some(&member.id) == dead_parent {
+            return i128::MIN;
+        }
         member
             .state
             .map_or(1, |state| -i128::from(state.severity()))
@@ -324,7 +331,7 @@ async fn get_incident(
     });
     let is_lasting = incident.recovered.is_none() && incident.headline.ended.is_none();
     Ok(answer(&IncidentDetail {
-        first_step: is_lasting.then(|| first_step::choose(&incident, shown)),
+        first_step: is_lasting.then(|| first_step::choose(&incident, dead_parent, shown)),
         report: (&*incident).into(),
         members,
         timeline: timeline.collect(),

@@ -6,7 +6,12 @@ use heartprobe_live::incidents::report::IncidentReport;
 use heartprobe_verdicts::{cause::Cause, connection::Failure, rejection::RejectionReason};
 
 /// Returns the first step for an incident, given the probe and the cause of each member that is not up.
-pub(super) fn choose(incident: &Incident, members: impl Iterator<Item = (Probe, Cause)>) -> String {
+/// `dead_parent` is its parent, unless that is back.
+pub(super) fn choose(
+    incident: &Incident,
+    dead_parent: Option<&TargetId>,
+    members: impl Iterator<Item = (Probe, Cause)>,
+) -> String {
     let headline = &incident.headline;
     let known_dead = format!(
         "heartprobe maintenance add --incident {} --until-up",
@@ -28,7 +33,13 @@ pub(super) fn choose(incident: &Incident, members: impl Iterator<Item = (Probe, 
         Pattern::Outage | Pattern::Monitors => {}
     }
     let step = match (headline.kind, &headline.scope) {
-        (IncidentKind::Down, _) => return of_silence(incident, most_common(members).as_ref()),
+        (IncidentKind::Down, _) if headline.short_group().is_some() => {
+            "Check that the inventory lists enough hosts for this group, and then the hosts that are not up. If the group \
+             has shrunk on purpose, set a lower min_up."
+        }
+        (IncidentKind::Down, _) => {
+            return of_silence(&headline.scope, dead_parent, most_common(members).as_ref());
+        }
         (IncidentKind::Zombie, _) => of_zombie(most_common(members).as_ref()),
         (IncidentKind::Service, IncidentScope::Target(_)) => {
             "Check the service. The log of its agent says why its check fails."
@@ -79,6 +90,14 @@ pub(super) fn choose(incident: &Incident, members: impl Iterator<Item = (Probe, 
     step.to_owned()
 }
 
+/// Returns the parent that was dead when an incident opened.
+pub(super) const fn parent(incident: &Incident) -> Option<&TargetId> {
+    match &incident.headline.scope {
+        IncidentScope::Parent(parent) => Some(parent),
+        _ => incident.evidence.parent.as_ref(),
+    }
+}
+
 /// Returns the probe and the cause that most members have. Figures such as the number of missed pings make no difference.
 fn most_common(members: impl Iterator<Item = (Probe, Cause)>) -> Option<(Probe, Cause)> {
     let mut counts: Vec<((Probe, Cause), usize)> = Vec::new();
@@ -103,13 +122,12 @@ fn most_common(members: impl Iterator<Item = (Probe, Cause)>) -> Option<(Probe, 
     Some(counts.into_iter().max_by_key(|(_, count)| *count)?.0)
 }
 
-fn of_silence(incident: &Incident, member: Option<&(Probe, Cause)>) -> String {
-    let scope = &incident.headline.scope;
-    let parent = match scope {
-        IncidentScope::Parent(parent) => Some(parent),
-        _ => incident.evidence.parent.as_ref(),
-    };
-    if let Some(TargetId { target, .. }) = parent {
+fn of_silence(
+    scope: &IncidentScope,
+    dead_parent: Option<&TargetId>,
+    member: Option<&(Probe, Cause)>,
+) -> String {
+    if let Some(TargetId { target, .. }) = dead_parent {
         return format!(
             "Check the power and the uplink of {target}. The hosts behind it cannot be reached until it is back."
         );
@@ -240,7 +258,7 @@ mod tests {
     fn step(change: impl Fn(&mut Incident), members: &[(Probe, Cause)]) -> String {
         let mut incident = incident("a1");
         change(&mut incident);
-        choose(&incident, members.iter().cloned())
+        choose(&incident, parent(&incident), members.iter().cloned())
     }
 
     #[test]

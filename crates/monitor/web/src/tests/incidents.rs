@@ -1,0 +1,51 @@
+//! The detail of an incident follows the present state of its hosts.
+
+use heartprobe_incident_types::{IncidentScope, Rule};
+use heartprobe_live::verdicts::Verdict;
+use heartprobe_verdicts::{cause::Cause, verdict::State};
+
+use super::{targets::json, *};
+
+#[test]
+fn parent_leads_the_members_and_the_advice_only_while_it_is_down() {
+    let server = Server::start(crate::testing::groups());
+    let live = &server.exporter.live;
+    let [host, parent] = [("db", "db-1"), ("web", "web-1")].map(|(group, target)| TargetId {
+        group: group.into(),
+        target: target.into(),
+    });
+    let mut outage = incident("a");
+    outage.members = vec![host, parent.clone()];
+    outage.evidence.parent = Some(parent);
+    live.incidents.publish(vec![outage.into()], Vec::new());
+    for (state, first, advice) in [
+        (State::Dead, "web-1", "uplink of web-1"),
+        (State::Up, "db-1", "hosts of rack=r7 share"),
+    ] {
+        live.published.verdicts.set(
+            TargetIndex(0),
+            Verdict::new(state, &Cause::Missed(3), Moment(0)),
+        );
+        let detail = json(&server, "incidents/a");
+        assert_eq!(detail["members"][0]["target"], first);
+        assert!(
+            detail["first_step"].to_string().contains(advice),
+            "{detail}"
+        );
+    }
+}
+
+#[test]
+fn group_that_lacks_hosts_gets_advice_on_its_inventory() {
+    let server = Server::start(crate::testing::groups());
+    let mut shortage = incident("a");
+    shortage.headline.scope = IncidentScope::label("group", "web");
+    (shortage.headline.rule, shortage.headline.total) = (Rule::MinUp, 0);
+    server
+        .exporter
+        .live
+        .incidents
+        .publish(vec![shortage.into()], Vec::new());
+    let step = json(&server, "incidents/a")["first_step"].to_string();
+    assert!(step.contains("inventory"), "{step}");
+}
