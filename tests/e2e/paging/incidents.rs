@@ -335,7 +335,8 @@ fn page_leads_from_a_headline_to_the_incident_and_shows_labels_as_text() {
     let browser = Browser::start(&net.monitor);
     let shows = |text: &str| browser.until(&format!("document.body.innerText.includes({text:?})"));
     browser.open(&format!("http://{}/", Daemon::web()));
-    shows("rack=<b>r01 9 of 9 hosts down, behind tor-<b>r01");
+    shows("rack=<b>r01 9 of 9 hosts down since");
+    shows(", behind tor-<b>r01");
     shows("8 down behind a dead parent");
     browser.until(
         "document.querySelector('#arrangement [aria-current=true]')?.innerText === 'by rack'",
@@ -355,7 +356,7 @@ fn page_leads_from_a_headline_to_the_incident_and_shows_labels_as_text() {
     browser.open(&url);
     shows("closed");
     browser.click("#views a[data-page=incidents]");
-    shows("9 of 9 hosts were down");
+    shows("9 of 9 hosts down from");
     assert_eq!(browser.log("browser"), [""; 0]);
 }
 

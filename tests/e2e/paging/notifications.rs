@@ -3,6 +3,7 @@
 
 mod clock;
 mod contract;
+mod sentences;
 mod sites;
 mod two_jobs;
 
@@ -229,14 +230,20 @@ fn receive(mut stream: TcpStream) -> Vec<Notification> {
     }]
 }
 
-/// Returns the first line of a text without `since 22:05 UTC` or `from 22:05 UTC to 22:13 UTC`.
+/// Returns the first line of a text without `since 22:05 UTC`. In place of
+/// `from 22:05 UTC to 22:13 UTC`, it ends with `; recovered`.
 fn without_times(text: &str) -> String {
     let line = text.lines().next().unwrap();
     let Some((before, after)) = line.split_once(" since ").or(line.split_once(" from ")) else {
         return line.to_owned();
     };
+    let recovery = if line.contains(" since ") {
+        ""
+    } else {
+        "; recovered"
+    };
     format!(
-        "{before}{}",
+        "{before}{}{recovery}",
         after.find([',', ';']).map_or("", |end| &after[end..])
     )
 }
@@ -279,7 +286,7 @@ fn one_outage_sends_one_page() {
         "rack=r01: 80 of 81 hosts down, behind tor-r01; now 81 of 81 down",
         "rack=r04: 81 of 81 hosts down, behind tor-r04",
     ];
-    const SITE: &str = "site=fra: 1054 of 1054 hosts down, behind fra";
+    const SITE: &str = "site=fra: 1,054 of 1,054 hosts down, behind fra";
     const EARLY: &str = "target=web/198.19.32.1: down, 3 missed in a row; now 1 of 800 down in web";
     const BESIDE: &str =
         "target=db/198.19.16.2: down, 3 missed in a row; now 261 of 800 down in db";
@@ -300,7 +307,8 @@ fn one_outage_sends_one_page() {
     fleet.revive(&rack(7));
     let closing = receivers.next("resolved", 1).remove(0);
     assert!(
-        closing.starts_with(&format!("{RACK}; ")) && closing.contains("recovered at "),
+        closing == format!("{RACK}; recovered")
+            || closing.contains("; 81 at the peak, mostly recovered at "),
         "{closing}"
     );
 
@@ -345,11 +353,7 @@ fn one_outage_sends_one_page() {
         [6, 6, 12],
         "{chat:#?}"
     );
-    assert!(
-        chat.iter()
-            .any(|message| message.text == SITE.replace("1054", "1,054")),
-        "{chat:#?}"
-    );
+    assert!(chat.iter().any(|message| message.text == SITE), "{chat:#?}");
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use heartprobe_tests::{
-    behaviour::{answer, silent},
+    behaviour::{self, answer, silent},
     browser::Browser,
     config::fleet,
     daemon::{Daemon, State, heartprobe},
@@ -173,7 +173,7 @@ fn dead_host_is_shown_and_explained() {
     assert_eq!(address, format!("{PAGE}?text=19.0.3"));
     browser.open(&format!("{PAGE}?text=19.0.2"));
     browser.until(&lists(victim));
-    browser.click("#hosts th a");
+    browser.click("#hosts tbody th a");
     let explained = "document.querySelector('#page').innerText.includes('missed in a row')";
     browser.until(explained);
     let address = browser.run("return location.href");
@@ -195,6 +195,51 @@ fn dead_host_is_shown_and_explained() {
     assert_slow_ping_is_one_bar(&browser);
     assert_quiet(&browser);
     assert_strict(&browser);
+}
+
+#[test]
+fn small_fleet_shows_delay_and_loss_at_once() {
+    require_root!("chromium", "chromedriver");
+    let net = Net::new();
+    let [empty, fast, slow] = HOSTS;
+    let hosts = [fast, slow].map(|host| Host::start(&net.fleet, host));
+    hosts[1].now(behaviour::slow(Duration::from_millis(100)));
+    let group = |(host, rack)| {
+        format!("- {{name: g{rack}, targets: [{host}], labels: {{rack: '{rack}'}}}}\n")
+    };
+    let groups = [(empty, 10), (fast, 2), (slow, 1)].map(group).concat();
+    let config = format!(
+        "topology: [rack]\ndefaults: {{interval: 1s, timeout: 900ms, late_after: 900ms}}\ngroups:\n{groups}"
+    );
+    let _daemon = Daemon::run(&net.monitor, &config);
+    let browser = Browser::start(&net.monitor);
+    browser.open(PAGE);
+    let matches = |selector: &str, pattern: &str| {
+        browser.until(&format!(
+            "/{pattern}/s.test(document.querySelector('{selector}').innerText)"
+        ));
+    };
+    matches(
+        "#hosts",
+        &format!(r"{empty}.*{fast}.*{slow}.*\d\d\d ms\s+[\d.]+ ms\s+[\d.]+ %"),
+    );
+    matches("#beside", r"g1\s+0\s+1\s+\d\d\d ms\s+\d\d\d ms\s+[\d.]+ %");
+    browser.until("document.querySelectorAll('#hosts .sparkline').length === 3");
+    browser.click("#hosts .rtt a");
+    matches("#hosts", &format!("{slow}.*{fast}.*{empty}"));
+
+    browser.click("#colouring a[href$=loss]");
+    matches("#scale", "in %");
+    browser.until(&format!(
+        "{} && {} && !{}",
+        map_shows("heat"),
+        map_shows("dead"),
+        map_shows("up")
+    ));
+    // The second rack is 2, and not 10.
+    browser.write("#map canvas", "\u{E015}\u{E015}\u{E007}");
+    browser.until(&format!("location.pathname === '/targets/g2/{fast}'"));
+    assert_quiet(&browser);
 }
 
 #[test]

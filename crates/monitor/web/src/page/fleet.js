@@ -29,10 +29,12 @@ STATES.forEach((state, index) => {
 
 /** The hosts of a group. */
 export class Group {
-    constructor({ group, states, known_dead: knownDead = 0 }) {
+    constructor({ group, states, known_dead: knownDead = 0, heat = '' }, heatBounds = []) {
         this.name = group;
         this.knownDead = knownDead;
         this.hosts = new TextEncoder().encode(states);
+        this.heat = new TextEncoder().encode(heat);
+        this.heatBounds = heatBounds;
         const counts = new Uint32Array(128);
         for (const host of this.hosts) {
             counts[host] += 1;
@@ -52,7 +54,8 @@ export class Group {
         for (let at = first; at < end; at += 1) {
             const badness = BADNESS[this.hosts[at]];
             notUp += badness > BADNESS[UP];
-            if (badness > BADNESS[this.hosts[position]]) {
+            const worst = BADNESS[this.hosts[position]];
+            if (badness > worst || (this.heat.length > 0 && badness === worst && this.heat[at] > this.heat[position])) {
                 position = at;
             }
         }

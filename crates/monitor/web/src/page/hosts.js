@@ -2,6 +2,8 @@
 
 import { addressOf } from './address.js';
 import { ask } from './api.js';
+import { choice } from './choices.js';
+import { MEASURES, SPARKLINE, measureCells, measureHeaders, showMeasuredRows } from './measures.js';
 import { pagingSentence } from './paging.js';
 import { NOT_UP, shownState, stateFilter, stateMark, stateName } from './states.js';
 import { element, number, since, update } from './text.js';
@@ -9,41 +11,76 @@ import { element, number, since, update } from './text.js';
 /** How many are listed. */
 const LISTED = 200;
 
-const [title, rows, note] = ['h1', 'tbody', 'p'].map((selector) => document.querySelector(`#hosts ${selector}`));
+/** Up to this many hosts are all listed at once: a /24 fits. */
+const SMALL = 256;
 
-/** Asks for the hosts of a view: those that are not up, unless it tells others. Of those in maintenance it has only who is looked for. */
-export function askHosts({ group, label, state, text, maintenance }) {
-    return ask('targets', {
+/** This many hosts that have never answered do not push the others out of sight. */
+const FEW = 5;
+
+const [title, head, rows, note] = ['h1', 'thead', 'tbody', 'p'].map((selector) => document.querySelector(`#hosts ${selector}`));
+
+/**
+ * Asks for the hosts of a view: those that are not up, unless it tells others. Of those in maintenance it has only who is looked for.
+ * A view of few hosts, as `count` says, lists them all.
+ */
+export async function askHosts({ group, label, state, text, maintenance, sort }, count) {
+    const isSmall = count <= SMALL;
+    const isTrouble = !(state || text || maintenance || sort || isSmall);
+    const isWhole = isSmall && !(state || text || maintenance || sort);
+    const page = await ask('targets', {
         group,
         label,
         text,
-        ...stateFilter(state || (text || maintenance ? '' : [...NOT_UP, ...(group || label ? ['lossy'] : [])].join())),
-        maintenance: maintenance || (text || label ? '' : 'false'),
-        order: 'newest',
-        limit: LISTED,
+        ...stateFilter(isTrouble ? [...NOT_UP, ...(group || label ? ['lossy'] : [])].join() : state),
+        maintenance: maintenance || (text || label || (isSmall && !state) ? '' : 'false'),
+        order: sort || (isWhole ? '' : 'causes'),
+        limit: isSmall ? SMALL : LISTED,
+        sparkline: SPARKLINE,
     });
+    if (isWhole) {
+        sortByUrgency(page.targets);
+    }
+    return { ...page, isTrouble, isWhole };
+}
+
+function isDown({ state, maintenance }) {
+    return NOT_UP.includes(state) && maintenance === null;
+}
+
+/** Puts hosts in trouble first, and the empty addresses of a network last. */
+function sortByUrgency(targets) {
+    const isEmpty = ({ pings }) => pings?.answered === 0;
+    const isNetwork = targets.filter(isEmpty).length > FEW;
+    const rank = (target) => (isNetwork && isEmpty(target) ? 3 : isDown(target) ? 0 : target.lossy ? 1 : 2);
+    targets.sort((one, other) => rank(one) - rank(other) || one.behind - other.behind);
 }
 
 /** Lists these hosts. */
 export function showHosts(page, view) {
     const isFiltered = view.group || view.label || view.state || view.text || view.maintenance;
     const all = isFiltered ? element('a', { href: addressOf({ isWall: view.isWall }) }, 'show all') : '';
-    update(title, [[location.search, () => element('span', {}, heading(view), ' ', all)]]);
-    const signature = ({ group, target, state, behind, since, cause, flapping, lossy, loss, maintenance, paging }) =>
-        [group, target, state, behind, since, cause, flapping, lossy && loss, maintenance, JSON.stringify(paging), location].join();
-    update(
-        rows,
-        page.targets.map((target) => [signature(target), () => row(target, view)]),
-    );
+    update(title, [[location.search + page.isTrouble, () => element('span', {}, heading(view, page.isTrouble), ' ', all)]]);
+    update(head, [[location.search, () => headers(view)]]);
+    head.parentElement.hidden = page.targets.length === 0;
+    const signature = ({ group, target, state, behind, since, cause, flapping, lossy, loss, maintenance, paging, rtt_seconds: rtt }) =>
+        [rtt === null && loss === null, group, target, state, behind, since, cause, flapping, lossy && loss, maintenance, JSON.stringify(paging), location].join();
+    showMeasuredRows(rows, page.targets, signature, (target) => row(target, view));
     const none = isFiltered ? 'None.' : 'No host is down.';
-    const more = page.next ? `These are the newest ${number(LISTED)}. A group, a state or a search shows others.` : '';
-    note.textContent = page.targets.length ? more : none;
+    const more = page.next ? `These are the ${view.sort ? 'worst' : 'newest'} ${number(LISTED)}. A group, a state or a search shows others.` : '';
+    note.textContent = page.targets.length === 0 || (page.isWhole && !isFiltered && !page.targets.some(isDown)) ? none : more;
 }
 
-function heading({ group, label, state, text, maintenance }) {
-    const which = state ? stateName(state).replaceAll(',', ', ') : text || maintenance ? 'Hosts' : group || label ? 'Not up or lossy' : 'Not up';
+/** A click on a figure's title sorts by it, and a second click undoes that. */
+function headers(view) {
+    const link = (sort, name) => choice(addressOf({ ...view, sort: sort === view.sort ? '' : sort }), name, sort === view.sort);
+    const titles = ['State', 'Host', 'Since', 'Why'].map((name) => element('th', { scope: 'col' }, name));
+    return element('tr', {}, ...titles, ...measureHeaders(link));
+}
+
+function heading({ group, label, state, text, maintenance, sort }, isTrouble) {
+    const which = state ? stateName(state).replaceAll(',', ', ') : !isTrouble ? 'Hosts' : group || label ? 'Not up or lossy' : 'Not up';
     const parts = [which, maintenance && 'in maintenance', group && `in ${group}`, label && `with ${label}`, text && `with “${text}”`];
-    return parts.filter(Boolean).join(' ');
+    return [...parts, MEASURES[sort] && `by ${MEASURES[sort][0]}, worst first`].filter(Boolean).join(' ');
 }
 
 function row(target, view) {
@@ -58,6 +95,8 @@ function row(target, view) {
         element('td', {}, stateMark(shownState(target))),
         element('th', { scope: 'row' }, name, ' ', view.group ? '' : inGroup),
         element('td', {}, since(target)),
-        element('td', {}, why, ...(target.paging && maintenance === null ? ['. ', pagingSentence(target.paging)] : [])),
+        // A silent host has no figures, and a long explanation.
+        element('td', { className: 'why', colSpan: target.rtt_seconds === null && loss === null ? 4 : 1 }, why, ...(target.paging && maintenance === null ? ['. ', pagingSentence(target.paging)] : [])),
+        ...measureCells(target),
     );
 }

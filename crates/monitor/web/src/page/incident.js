@@ -2,6 +2,7 @@
 
 import { addressOf, selectorOf } from './address.js';
 import { ask } from './api.js';
+import { maintenanceCommand } from './command.js';
 import { askGraph, graphSection } from './incident-graph.js';
 import { incidentLink, severityMark, symptom } from './incidents.js';
 import { smokeSignature } from './smoke.js';
@@ -52,8 +53,11 @@ function facts(incident) {
     const isGroup = selector.length === 1 && selector[0][0] === 'group';
     const label = selector.map(([name, value]) => selectorOf(name, value)).join();
     const hosts = addressOf(isGroup ? { group: selector[0][1], state } : { label, state });
+    const hasOtherMembers = incident.mesh || incident.rule === 'restarts' || ['job', 'certificate', 'partition'].includes(kind);
+    const isOfHosts = !hasOtherMembers && (incident.members.length > 0 || isGroup);
     return [
         ['First step', incident.first_step],
+        ['Silence it', !until && isOfHosts && maintenanceCommand(['--incident', incident.id])],
         ['Rule', incident.reason && `${incident.rule}: ${incident.reason}`],
         ['Since', since(incident)],
         ['Until', until && since({ since: until })],

@@ -36,37 +36,14 @@ export function severityMark({ severity, until, ended, withdrawn, continued }) {
 }
 
 /**
- * Returns what is wrong, without the times: the page shows those in the reader's zone.
+ * Returns the monitor's sentence without the scope, which the page shows beside it.
  * @param {Incident} incident
  * @returns {string}
  */
-export function symptom({ kind, scope, affected, peak, total, cause, measurement, labels, until, summary, mesh, rule, withdrawn }) {
-    if (rule === 'restarts') {
-        return summary.slice(scope.length + 2).replace(/, (since|from) \d\d:.*/, '');
-    }
-    if (mesh || kind === 'partition') {
-        return summary.slice(mesh || summary.startsWith(`${scope}: `) ? scope.length + 2 : 0).replace(/, (since|from) \d\d:.*/, '');
-    }
-    if (['job', 'cluster', 'certificate', 'unwatched', 'unknown'].includes(kind)) {
-        return summary.replace(/; ended at .*/, '');
-    }
-    const isSingle = /^(target|service)=/.test(scope) && peak <= 1;
-    const words = {
-        zombie: 'alive but not serving',
-        service: isSingle ? 'down' : `without ${labels.service}`,
-        loss: 'losing pings',
-        mtu: 'dropping large packets',
-        slow: 'overloaded',
-        disputed: 'only partly reachable',
-    };
-    const of = scope === 'other' ? '' : ` of ${number(total)}`;
-    const hosts = isSingle ? '' : `${number(until ? peak : affected)}${of} hosts `;
-    if (measurement && scope !== 'other') {
-        return `${until ? measurement.replace('loses', 'lost') : measurement}${hosts && ` (${hosts.trim()})`}`;
-    }
-    const tense = until ? (isSingle ? 'was ' : 'were ') : '';
-    const left = withdrawn > 0 ? `; ${isSingle ? '' : `${number(withdrawn)} `}removed or in maintenance` : '';
-    return `${hosts}${tense}${words[kind] ?? kind}${cause && `, ${cause}`}${left}`;
+export function symptom({ scope, summary, tally }) {
+    const text = summary.startsWith(scope) ? summary.slice(scope.length).replace(/^:? /, '') : summary;
+    // The total holds only for the moment of the page.
+    return tally && text.endsWith(tally) ? text.slice(0, -tally.length).replace(/[,;] $/, '') : text;
 }
 
 /**

@@ -82,12 +82,13 @@ async function loadReport() {
 
 /** Shows the states of all hosts as soon as they are there: the lists of a large fleet take longer. */
 async function loadStates(monitor) {
+    const heat = ['rtt', 'loss'].includes(view.heat) ? `&heat=${view.heat}` : '';
     // The monitor's topology decides which map is drawn.
-    const [states] = await Promise.all([askIfChanged('states?behind=true&paging=true', tag), monitor]);
+    const [states] = await Promise.all([askIfChanged(`states?behind=true&paging=true${heat}`, tag), monitor]);
     if (states) {
         tag = states.tag;
         fleetVersion = states.answer.fleet;
-        groups = states.answer.groups.map((group) => new Group(group));
+        groups = states.answer.groups.map((group) => new Group(group, states.answer.heat_bounds));
         showFleet();
     }
 }

@@ -2,7 +2,9 @@
 
 import { addressOf, go } from './address.js';
 import { ask } from './api.js';
+import { showHeat } from './heat.js';
 import { arrange, cellAt, cornerOf, neighbour } from './layout.js';
+import { delayText, lossText } from './measures.js';
 import { Painter } from './paint.js';
 import { shownState } from './states.js';
 import { number } from './text.js';
@@ -53,7 +55,7 @@ export function showMap(newGroups, newView) {
     [canvas.style.width, canvas.style.height] = [`${width}px`, `${seen}px`];
     smaller.hidden = zoom === 1;
     larger.hidden = layout.hosts === 1 && layout.size >= largest / 2;
-    painter = new Painter(canvas, groups, layout);
+    painter = new Painter(canvas, groups, layout, showHeat(groups, view.heat));
     painter.paint(frame.scrollTop);
     choose(chosen && layout.blocks[chosen.block]?.cells > chosen.cell ? chosen : null);
 }
@@ -91,7 +93,8 @@ function choose(cell) {
         if (target && chosen === cell) {
             const others = Math.min(layout.hosts, hostsOf(cell).length) - 1;
             const beside = others > 0 ? `, the worst of ${number(others + 1)} here` : '';
-            text.textContent = `${target.group} ${target.target}: ${shownState(target)}, ${target.cause}${beside}`;
+            const figures = [delayText(target.rtt_seconds), target.loss && `${lossText(target.loss)} loss`].filter(Boolean);
+            text.textContent = `${target.group} ${target.target}: ${shownState(target)}, ${[target.cause, ...figures].join(', ')}${beside}`;
         }
     }, REST);
 }

@@ -1,9 +1,11 @@
 // The view of the fleet: its map, who is not up, what they have in common, and what has changed.
 
 import { addressOf } from './address.js';
+import { ask } from './api.js';
 import { askChanges, showChanges } from './changes.js';
 import { askCommon, showCommon } from './common.js';
 import { showCounts } from './counts.js';
+import { figureTexts, showDelays } from './delays.js';
 import { askHosts, showHosts } from './hosts.js';
 import { askHeadlines, showHeadlines } from './incidents.js';
 import { showMap } from './map.js';
@@ -23,25 +25,34 @@ const [table, note] = ['tbody', 'p'].map((selector) => document.querySelector(`#
 /** The zones that were asked for last, and for which view. */
 let known = null;
 
-const zonesKey = (view) => JSON.stringify([arrangement(view), view.group, view.label]);
+/** The groups that were shown last, and their delay and loss by name. */
+let [listed, figures] = [[], new Map()];
+
+const zonesKey = (view) => JSON.stringify([arrangement(view), view.group, view.label, view.heat]);
 
 /** Asks for what is listed below the map. */
 export function load(view, _, monitor) {
     const zones = monitor.then(() => askZones(view));
-    return Promise.all([askHosts(view), askCommon(view), askChanges(view), askHeadlines(view), zones, askSmoke(view), askGrid(view)]);
+    const delays = ask('delays', { group: view.group, label: view.label });
+    const hosts = delays.then(({ targets }) => askHosts(view, targets));
+    const ofGroups = view.group && !view.label ? ask('delays') : delays;
+    return Promise.all([hosts, askCommon(view), askChanges(view), askHeadlines(view), zones, askSmoke(view), askGrid(view), delays, ofGroups]);
 }
 
 /** Shows the lists. */
-export function show([hosts, common, changes, incidents, zones, smoke, grid], view) {
+export function show([hosts, common, changes, incidents, zones, smoke, grid, delays, ofGroups], view) {
     const zone = view.label && smoke?.report?.scope ? zoneNamed(smoke.report.scope) : [];
     showPlace(view, zone);
     showHeadlines(incidentsIn(incidents, zone, smoke?.report?.incidents ?? []));
     showArrangements(view);
     known = zones && { zones, key: zonesKey(view) };
     showZones(view);
-    update(graph, [[smokeSignature(smoke), () => smokeSection(smoke, counts.clientWidth)]]);
-    update(graphs, [[gridSignature(grid), () => gridSection(grid, counts.clientWidth)]]);
+    update(graph, [[smokeSignature(smoke), () => smokeSection(smoke, counts.parentElement.clientWidth)]]);
+    update(graphs, [[gridSignature(grid), () => gridSection(grid, counts.parentElement.clientWidth)]]);
     showHosts(hosts, view);
+    showDelays(delays, hosts.isTrouble);
+    figures = new Map(ofGroups.groups.map((group) => [group.group, group]));
+    listGroups(listed, view);
     showCommon(common);
     showChanges(changes);
 }
@@ -59,6 +70,7 @@ export function showGroups(groups, view) {
     } else {
         showMap(shown, view);
     }
+    listed = groups;
     listGroups(groups, view);
 }
 
@@ -89,13 +101,17 @@ function listGroups(groups, view) {
     const row = (group) => {
         const link = element('a', { href: addressOf({ ...view, group: group.name }) }, group.name);
         const cells = [group.notUp, group.hosts.length].map((count) => element('td', {}, number(count)));
-        return element('tr', {}, element('th', { scope: 'row' }, link), ...cells);
+        return element('tr', {}, element('th', { scope: 'row' }, link), ...cells, ...figureTexts().map(() => element('td', { className: 'figure' })));
     };
     const signature = (group) => [group.name, group.notUp, group.hosts.length, location].join();
     update(
         table,
         worstFirst.slice(0, LISTED).map((group) => [signature(group), () => row(group)]),
     );
+    [...table.rows].forEach((row, at) => {
+        const texts = figureTexts(figures.get(worstFirst[at].name));
+        row.querySelectorAll('.figure').forEach((cell, column) => (cell.textContent = texts[column]));
+    });
     const others = worstFirst.slice(LISTED);
     const troubled = others.filter((group) => group.notUp > 0).length;
     const trouble = troubled ? `in ${number(troubled)} of them hosts are not up` : 'all their hosts are up';

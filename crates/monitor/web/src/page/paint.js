@@ -1,5 +1,6 @@
 // Paints the cells of the map. A large fleet has tens of thousands in sight, so they are written as pixels.
 
+import { LOWEST_STEP } from './heat.js';
 import { STATES } from './states.js';
 
 /** How strong the colour of a cell is in which hardly a host is not up. */
@@ -10,12 +11,13 @@ const OLD = 0.35;
 
 /** Paints the cells of a layout. It keeps their colours, so that scrolling is fast. */
 export class Painter {
-    constructor(canvas, groups, layout) {
+    constructor(canvas, groups, layout, heatColours) {
         // Asking the canvas for each cell would take most of the time.
         const [{ width, height }, scale] = [canvas, devicePixelRatio];
         Object.assign(this, { groups, layout, width, height, scale });
         this.style = getComputedStyle(document.documentElement);
         this.colours = Object.fromEntries(STATES.map((state) => [state, parseColour(this.style.getPropertyValue(`--${state}`))]));
+        this.heatColours = heatColours?.map(parseColour);
         this.ink = (255 << 24) | parseColour(this.style.getPropertyValue('--ink'));
         this.pen = canvas.getContext('2d');
         this.image = this.pen.createImageData(width, height);
@@ -53,10 +55,12 @@ export class Painter {
         const group = this.groups[blocks[number].group];
         const { position, share } = group.worst(cell * hosts, hosts);
         const { state, inMaintenance, isUnannounced, isOld } = group.state(position);
+        const isMeasured = this.heatColours && !['dead', 'down'].includes(state);
+        const hue = isMeasured ? (this.heatColours[group.heat[position] - LOWEST_STEP] ?? this.colours.unknown) : this.colours[state];
         // One dead host of a hundred can be seen, and looks different from a hundred.
-        const strength = state === 'up' || isUnannounced ? 1 : isOld || inMaintenance ? OLD : FAINTEST + (1 - FAINTEST) * share;
+        const strength = state === 'up' || isMeasured || isUnannounced ? 1 : isOld || inMaintenance ? OLD : FAINTEST + (1 - FAINTEST) * share;
         // The second bit of strength is clear if the cell has a frame.
-        const colour = ((4 * Math.round(63 * strength) + (isUnannounced ? 0 : 2) + (inMaintenance ? 0 : 1)) << 24) | this.colours[state];
+        const colour = ((4 * Math.round(63 * strength) + (isUnannounced ? 0 : 2) + (inMaintenance ? 0 : 1)) << 24) | hue;
         this.cells[number][cell] = colour;
         return this.cells[number][cell];
     }

@@ -2,7 +2,9 @@
 
 import { addressOf, selectorOf } from './address.js';
 import { ask } from './api.js';
+import { maintenanceCommand } from './command.js';
 import { lastEvents } from './events.js';
+import { delayText, lossText } from './measures.js';
 import { pagingSentence } from './paging.js';
 import { pings } from './pings.js';
 import { askSmoke, smokeSection, smokeSignature } from './smoke.js';
@@ -65,6 +67,7 @@ export function show({ found, changes, smoke }, { group, target }, monitor) {
     showParts(page, [
         ...name,
         [[state, found.behind, begin, cause, flapping, maintenance, found.paging, found.lossy && found.loss, found.mtu_limit], () => verdict(found)],
+        [[group, found.paging && maintenance === null], () => element('p', { hidden: !found.paging || maintenance !== null }, 'Is it under repair? ', maintenanceCommand([`${group}/${target}`]))],
         [found.recent_rtt_seconds, () => pings(found)],
         graph,
         [[changes, state, moment], () => timeline(found, changes, monitor.age_seconds)],
@@ -107,6 +110,8 @@ function properties(found) {
         ['address', found.address ?? 'not known'],
         ['last round trip', found.rtt_seconds !== null && milliseconds(found.rtt_seconds)],
         ['usual round trip', found.usual_rtt_seconds !== null && milliseconds(found.usual_rtt_seconds)],
+        ['jitter', delayText(found.jitter_seconds)],
+        ['loss', lossText(found.loss)],
         ['round trips', rtt && Object.entries(rtt).map(within).join(', ')],
         ['pings', pings && `${number(pings.sent)} sent, ${number(pings.answered)} answered, ${number(pings.late)} of these late`],
         ['paths', path && `from port ${path.source_port} ${percent(path.loss)} are lost, more than from others`],

@@ -10,6 +10,9 @@ const choices = document.querySelector('#arrangement');
 /** The value of `by` for the map by groups. */
 const GROUPS = 'groups';
 
+/** Sorts racks as 1, 2, 10. */
+const NATURAL = new Intl.Collator('en', { numeric: true });
+
 let topology = [];
 
 /**
@@ -77,12 +80,13 @@ export async function askZones(view) {
     if (!isByZone(view)) {
         return null;
     }
-    const { levels, zones } = await ask('zones', { by: arrangement(view), group: view.group, label: view.label, behind: true, paging: true });
+    const { levels, zones, heat_bounds: heatBounds } = await ask('zones', { by: arrangement(view), group: view.group, label: view.label, behind: true, paging: true, heat: view.heat });
     if (zones.length === 0) {
         return [new Group({ group: 'no host', states: '' })];
     }
-    return zones.map(({ values, states }) => {
-        const zone = new Group({ group: values.filter(Boolean).join(' ') || (levels.length > 0 ? 'no label' : view.label), states });
+    zones.sort((one, other) => one.values.reduce((order, value, at) => order || NATURAL.compare(value, other.values[at]), 0));
+    return zones.map(({ values, states, heat }) => {
+        const zone = new Group({ group: values.filter(Boolean).join(' ') || (levels.length > 0 ? 'no label' : view.label), states, heat }, heatBounds);
         return Object.assign(zone, { selector: selectorOfZone(values.map((value, at) => [levels[at], value])) });
     });
 }
