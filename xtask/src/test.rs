@@ -231,6 +231,7 @@ fn lint_workspace(run: &mut TestRun<'_>) {
 fn lint_with_tools(run: &mut TestRun<'_>) {
     run.step("dashboards", TestRun::dashboards);
     run.step("ESLint", TestRun::eslint);
+    run.step("types of JavaScript", TestRun::javascript_types);
     run.step("fresh eBPF object", TestRun::fresh_object);
     run.step("clippy for eBPF", TestRun::clippy_ebpf);
 }

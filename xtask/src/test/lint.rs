@@ -10,6 +10,9 @@ use crate::{dashboards, digest, ebpf, npm, process, setup::CARGO_DENY};
 /// The linter of JavaScript, and what `eslint.config.mjs` loads.
 const ESLINT: [&str; 3] = ["eslint@10.17.0", "@eslint/js@10.0.1", "globals@17.15.1"];
 
+/// The type checker of JavaScript.
+const TYPESCRIPT: [&str; 1] = ["typescript@7.0.2"];
+
 /// How long fetching the list of known vulnerabilities may take.
 const FETCH_LIMIT: Duration = Duration::from_secs(20);
 
@@ -39,6 +42,34 @@ impl TestRun<'_> {
         let folder = npm::install(self.root, "eslint", &ESLINT)?;
         let mut eslint = Command::new(folder.join("node_modules/.bin/eslint"));
         process::run(eslint.current_dir(self.root).args(["--max-warnings", "0"]))?;
+        Ok(StepResult::Done)
+    }
+
+    /// Checks all modules but the older ones, which `jsconfig.json` excludes.
+    pub fn javascript_types(&mut self) -> Result<StepResult> {
+        if process::which("npm").is_none() {
+            return self.cannot("no Node");
+        }
+        let folder = npm::install(self.root, "typescript", &TYPESCRIPT)?;
+        let output = Command::new(folder.join("node_modules/.bin/tsc"))
+            .current_dir(self.root)
+            .args(["--project", "jsconfig.json", "--pretty", "false"])
+            .output()?;
+        let report = String::from_utf8_lossy(&output.stdout);
+        ensure!(
+            output.status.success() || !report.is_empty(),
+            "tsc failed: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
+        let mut config: serde_json::Value =
+            serde_json::from_slice(&fs::read(self.root.join("jsconfig.json"))?)?;
+        let excluded: Vec<String> = serde_json::from_value(config["exclude"].take())?;
+        // tsc also checks an excluded module if another imports it. Indented lines are details.
+        let errors = report.lines().filter(|line| {
+            !line.starts_with(' ') && !excluded.iter().any(|file| line.starts_with(file))
+        });
+        let errors: Vec<_> = errors.collect();
+        ensure!(errors.is_empty(), "{}", errors.join("\n"));
         Ok(StepResult::Done)
     }
 
