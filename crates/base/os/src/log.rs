@@ -1,6 +1,7 @@
 //! The log, on standard error: a bounded queue, and a thread that writes. Logging never waits, even if standard error is a full
 //! disk, a closed pipe, or a pipe whose reader hangs.
 
+mod held;
 mod record;
 mod writer;
 
@@ -8,10 +9,11 @@ use std::{
     backtrace::{Backtrace, BacktraceStatus},
     env,
     io::{self, Write as _},
+    mem,
     os::fd::AsFd,
     panic,
     sync::{
-        LazyLock, OnceLock,
+        LazyLock, Mutex, MutexGuard, OnceLock, PoisonError,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
     time::Duration,
@@ -24,6 +26,7 @@ use tracing_subscriber::{
 };
 
 use self::{
+    held::HeldWarnings,
     record::{Format, LogLine, journal_prefix},
     writer::Queue,
 };
@@ -56,6 +59,15 @@ struct Log {
     format: Format,
     queue: Queue,
     close_timeout: Option<Duration>,
+    /// Says by a module's path whether its warnings are held.
+    is_held: OnceLock<fn(&str) -> bool>,
+    held: Mutex<HeldWarnings>,
+}
+
+impl Log {
+    fn held(&self) -> MutexGuard<'_, HeldWarnings> {
+        self.held.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 /// Options for the log of a daemon.
@@ -130,6 +142,8 @@ pub fn start(daemon: Option<LogOptions>) -> io::Result<()> {
         format,
         queue,
         close_timeout: daemon.map(|_| CLOSE_TIMEOUT),
+        is_held: OnceLock::new(),
+        held: Mutex::default(),
     };
     if LOG.set(log).is_ok() {
         let registry = registry().with(options.filter());
@@ -171,15 +185,34 @@ pub fn fatal(text: &str) {
     });
 }
 
-/// Discards all further events, which would overwrite a command's screen. [`fatal`] still prints.
+/// Discards all further events, which would overwrite a command's screen. [`fatal`] still prints,
+/// and [`hold_warnings`] still holds.
 pub fn mute() {
     IS_MUTED.store(true, Relaxed);
-    finish();
+    if let Some(log) = LOG.get() {
+        log.queue.wait(log.close_timeout);
+    }
 }
 
-/// Waits until all lines are written. A daemon waits half a second at most.
+/// Holds back warnings and errors until [`finish`], if `is_held` accepts the path of their module.
+pub fn hold_warnings(is_held: fn(&str) -> bool) {
+    if let Some(log) = LOG.get() {
+        log.is_held.get_or_init(|| is_held);
+    }
+}
+
+/// Returns the message of the newest warning that is held back.
+pub fn last_held_warning() -> Option<String> {
+    LOG.get()?.held().last_message.as_ref().map(printable)
+}
+
+/// Waits until all lines are written, also the held ones. A daemon waits half a second at most.
 pub fn finish() {
     if let Some(log) = LOG.get() {
+        let held = mem::take(&mut *log.held());
+        for line in held.into_lines(log.format) {
+            log.queue.push(line);
+        }
         log.queue.wait(log.close_timeout);
     }
 }
@@ -189,10 +222,20 @@ struct LogLayer;
 
 impl<S: tracing::Subscriber> Layer<S> for LogLayer {
     fn on_event(&self, event: &tracing::Event<'_>, _: tracing_subscriber::layer::Context<'_, S>) {
-        if let Some(log) = LOG.get().filter(|_| !IS_MUTED.load(Relaxed)) {
-            let mut record = LogLine::new(log.format, *event.metadata().level());
+        let Some(log) = LOG.get() else { return };
+        let (level, module) = (*event.metadata().level(), event.metadata().target());
+        let line = || {
+            let mut record = LogLine::new(log.format, level);
             event.record(&mut record);
-            log.queue.push(record.finish());
+            record.finish()
+        };
+        if level <= Level::WARN && log.is_held.get().is_some_and(|is_held| is_held(module)) {
+            let (line, message) = (line(), held::message(event));
+            let mut held = log.held();
+            held.push(line);
+            held.last_message = message;
+        } else if !IS_MUTED.load(Relaxed) {
+            log.queue.push(line());
         }
     }
 }
