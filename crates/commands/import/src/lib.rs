@@ -8,6 +8,7 @@ mod document;
 mod encoding;
 mod foreign;
 mod fping;
+mod host_list;
 mod inventory;
 mod lists;
 mod output;
@@ -29,6 +30,7 @@ use heartprobe_os::{program::refuse, stdout};
 use heartprobe_values::is_invisible;
 use heartprobe_yaml::problem::{self, Errors, Place, Problems};
 
+pub use self::host_list::HostList;
 use self::{
     inventory::Expected,
     output::{ImportedConfig, ImportedGroup},
@@ -179,15 +181,8 @@ impl ImportArgs {
         self.read(|text, file, problems| {
             let name = file.file_stem().unwrap_or(file.as_os_str());
             let mut group = ImportedGroup::new(&name.to_string_lossy());
-            let is_table = inventory::read(text, expected, &mut group);
-            match (is_table, foreign::refusal(text)) {
-                // The cells of a table can have any text.
-                (Ok(true), _) if matches!(expected, Expected::Table(_)) => {}
-                (_, Some(what)) | (Err(what), None) => {
-                    problems.add(Place::default(), problem::Path::Top, what);
-                }
-                (Ok(true), None) => {}
-                (Ok(false), None) => fping::read(text, &mut group),
+            if let Err(what) = host_list::read(text, expected, &mut group) {
+                problems.add(Place::default(), problem::Path::Top, what);
             }
             Some(vec![group])
         })

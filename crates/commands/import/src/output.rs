@@ -40,6 +40,8 @@ pub struct ImportedGroup {
     notes: Vec<String>,
     /// Decides whether ports and URLs are kept.
     pub probe: Probe,
+    /// Keeps ports and URLs whatever the probe is.
+    pub is_verbatim: bool,
     /// The DSCP of its pings.
     pub dscp: u8,
     /// Keys and their values in YAML.
@@ -112,6 +114,11 @@ impl ImportedGroup {
         let name = quoted(&self.name);
         let notes = self.notes.iter().flat_map(|note| note.lines());
         notes.map(move |note| format!("{name}: {note}"))
+    }
+
+    /// Returns the addresses of its targets.
+    pub fn addresses(&self) -> impl Iterator<Item = &str> {
+        self.targets.iter().map(|target| &*target.address)
     }
 
     /// Returns its comments.
@@ -206,9 +213,10 @@ impl ImportedGroup {
         labels: &Labels,
     ) -> Result<(), String> {
         let host = self.written(address)?;
-        let id = match self.probe {
-            Probe::Http => host.clone(),
-            _ => host.trim_end_matches('.').to_ascii_lowercase(),
+        let id = if host.contains("://") {
+            host.clone()
+        } else {
+            host.trim_end_matches('.').to_ascii_lowercase()
         };
         let id = with_virtual_host(&id, virtual_host);
         // A URL that was written without its scheme keeps that name, unless virtual hosts share it.
@@ -244,7 +252,7 @@ impl ImportedGroup {
 
     /// Returns a target as the configuration writes it. Hosts that are pinged lose their port, which is that of another program.
     fn written(&self, address: &str) -> Result<String, String> {
-        if self.probe == Probe::Http {
+        if self.probe == Probe::Http || self.is_verbatim && address.contains("://") {
             let url = if address.contains("://") {
                 address.to_owned()
             } else {
@@ -260,6 +268,7 @@ impl ImportedGroup {
             {
                 Err(format!("{host:?} is not a host name"))
             }
+            _ if self.is_verbatim => Ok(address.to_owned()),
             _ if self.probe.is_connection() => Ok(parsed
                 .port
                 .map(|_| address.to_owned())
