@@ -12,17 +12,29 @@ use heartprobe_web::api::{
     paging::PagingReport,
     targets::{TargetPage, TargetSummary},
 };
+use hyper::{Method, body::Bytes};
 use jiff::{Timestamp, ZonedDateTime};
 
-use super::api::{ApiArgs, ApiClient, query};
+use super::{
+    api::{ApiArgs, ApiClient, query, read},
+    too_old::TooOld,
+    words,
+};
 
 /// The most targets that one answer has.
 const PAGE: u16 = 1_000;
 
-/// List targets with their state, its age and its cause
+/// The headings of [`times`].
+pub const TIMES_HEAD: &str = "  rtt ms  jitter  loss";
+
+/// A longer reason shifts only the times in its own row.
+const MAX_WHY: usize = 48;
+
+/// List targets with their state, round-trip time, jitter and loss
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   heartprobe targets --state dead,zombie
+  heartprobe targets --sort rtt --limit 10
   heartprobe targets --group web --output json db-")]
 pub struct TargetsArgs {
     /// Only targets whose name contains this
@@ -40,6 +52,10 @@ pub struct TargetsArgs {
     #[arg(long, value_name = "STATES")]
     state: Option<String>,
 
+    /// List the worst first: by the last round-trip time, by jitter or by loss
+    #[arg(long, value_name = "BY", value_parser = ["rtt", "jitter", "loss"], conflicts_with = "csv")]
+    sort: Option<String>,
+
     /// Show at most this many
     #[arg(long, value_name = "COUNT", default_value_t = 100, value_parser = clap::value_parser!(u16).range(1..=i64::from(PAGE)))]
     limit: u16,
@@ -56,21 +72,33 @@ impl TargetsArgs {
     /// Runs the command.
     pub fn run(self) -> anyhow::Result<ExitCode> {
         let limit = if self.csv { PAGE } else { self.limit };
-        let path = |after| {
+        let path = |order: Option<&str>, after| {
             let filters = query([
                 ("limit", Some(limit.to_string())),
                 ("text", self.text.clone()),
                 ("group", self.group.clone()),
                 ("label", self.label.clone()),
                 ("state", self.state.clone()),
+                ("order", order.map(str::to_owned)),
                 ("after", after),
             ]);
             format!("targets?{filters}")
         };
+        let (api, runtime) = (self.api.client()?, runtime()?);
         if self.csv {
-            return runtime()?.block_on(print_all(&self.api.client()?, path));
+            return runtime.block_on(print_all(&api, |after| path(None, after)));
         }
-        self.api.get(&path(None), |page| (list(page), true))
+        let get = |order| runtime.block_on(api.ask(Method::GET, &path(order, None), Bytes::new()));
+        let body = match get(self.sort.as_deref()) {
+            Err(error) if TooOld::lacks(&error, "rtt") => get(Some("slowest")),
+            body => body,
+        };
+        match body.and_then(|body| Ok((read::<TargetPage>(&body)?, body))) {
+            Ok((_, body)) if self.api.is_json() => stdout::print(String::from_utf8_lossy(&body))?,
+            Ok((page, _)) => stdout::print(list(&page))?,
+            Err(error) => return Ok(refuse(&error)),
+        }
+        Ok(ExitCode::SUCCESS)
     }
 }
 
@@ -89,6 +117,9 @@ async fn print_all(
         "cause",
         "flapping",
         "maintenance",
+        "rtt_seconds",
+        "jitter_seconds",
+        "loss",
     ];
     let mut rows = vec![head.map(str::to_owned)];
     let mut after = None;
@@ -107,7 +138,8 @@ async fn print_all(
     }
 }
 
-fn cells(target: &TargetSummary) -> [String; 9] {
+fn cells(target: &TargetSummary) -> [String; 12] {
+    let number = |value: Option<f64>| value.map(|value| value.to_string()).unwrap_or_default();
     [
         target.id.group.to_string(),
         target.id.target.to_string(),
@@ -118,6 +150,9 @@ fn cells(target: &TargetSummary) -> [String; 9] {
         target.verdict.cause.clone(),
         target.flapping.to_string(),
         target.maintenance.clone().unwrap_or_default(),
+        number(target.rtt_seconds),
+        number(target.jitter_seconds),
+        number(target.loss),
     ]
 }
 
@@ -134,17 +169,52 @@ fn list(page: &TargetPage) -> String {
             target.id.target.to_string(),
             verdict.state.clone(),
             humantime::format_duration(age).to_string(),
-            match &target.paging {
-                Some(paging) => format!("{}. {}", why(target), paging_sentence(paging)),
-                None => why(target),
-            },
+            why_with_paging(target),
         ]
     }));
+    append_times(&mut rows, &page.targets);
     let mut text = fmt::from_fn(|f| write_table(f, &rows, Alignment::Left)).to_string();
     if page.next.is_some() {
         text.push_str("and more; --limit shows up to 1000\n");
     }
     text
+}
+
+/// Appends the times to the last column. The long reasons of silent hosts do not push them aside.
+fn append_times(rows: &mut [[String; 5]], targets: &[TargetSummary]) {
+    let times = [Some(TIMES_HEAD.to_owned())]
+        .into_iter()
+        .chain(targets.iter().map(times));
+    let timed = rows
+        .iter_mut()
+        .zip(times)
+        .filter_map(|([.., why], times)| Some((why, times?)));
+    let timed: Vec<_> = timed.collect();
+    if timed.len() > 1 {
+        let width = timed.iter().map(|(why, _)| why.chars().count()).max();
+        let width = width.unwrap_or(0).min(MAX_WHY);
+        for (why, times) in timed {
+            *why = format!("{why:<width$} {times}");
+        }
+    }
+}
+
+/// Returns the columns below [`TIMES_HEAD`]; `None` for a host that does not reply.
+pub fn times(target: &TargetSummary) -> Option<String> {
+    target.rtt_seconds.or(target.loss)?;
+    let [rtt, jitter] = [target.rtt_seconds, target.jitter_seconds].map(words::millis);
+    Some(format!(
+        " {rtt:>7} {jitter:>7} {:>5}",
+        words::loss(target.loss)
+    ))
+}
+
+/// Returns [`why`], and whether the host has paged.
+pub fn why_with_paging(target: &TargetSummary) -> String {
+    match &target.paging {
+        Some(paging) => format!("{}. {}", why(target), paging_sentence(paging)),
+        None => why(target),
+    }
 }
 
 /// Says whether a host has paged. The time is local, and has its date unless that is today's.

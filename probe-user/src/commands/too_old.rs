@@ -8,7 +8,7 @@ use hyper::StatusCode;
 #[derive(Debug)]
 pub struct TooOld {
     url: String,
-    /// The parameter or state that it does not know; `None`: it lacks the whole path.
+    /// The parameter, state or order that it does not know; `None`: it lacks the whole path.
     unknown: Option<String>,
 }
 
@@ -19,7 +19,8 @@ impl TooOld {
             StatusCode::NOT_FOUND if detail == "there is no such path" => None,
             StatusCode::BAD_REQUEST if detail.contains(r#"unknown state "lossy""#) => Some("lossy"),
             StatusCode::BAD_REQUEST => {
-                let (_, rest) = detail.split_once("unknown field `")?;
+                let field = detail.split_once("unknown field `");
+                let (_, rest) = field.or_else(|| detail.split_once("order: unknown variant `"))?;
                 Some(rest.split_once('`')?.0)
             }
             _ => return None,

@@ -7,3 +7,23 @@ pub fn counted(count: usize, noun: &str) -> String {
     let plural = if count == 1 { "" } else { "s" };
     format!("{} {noun}{plural}", text::number(count as u32))
 }
+
+/// Formats seconds as milliseconds, without the unit.
+pub fn millis(seconds: Option<f64>) -> String {
+    match seconds.map(|seconds| seconds * 1e3) {
+        None => "-".to_owned(),
+        Some(long) if long >= 999.0 => format!("{long:.0}"),
+        Some(millis) => format!("{millis:.3}"),
+    }
+}
+
+/// Formats a loss from 0 to 1. Only no loss is `0%`, and only total loss is `100%`.
+pub fn loss(fraction: Option<f64>) -> String {
+    match fraction.map(|fraction| fraction * 100.0) {
+        None => "-".to_owned(),
+        Some(..=0.0) => "0%".to_owned(),
+        Some(..0.1) => "<0.1%".to_owned(),
+        Some(100.0..) => "100%".to_owned(),
+        Some(percent) => format!("{:.1}%", percent.min(99.9)),
+    }
+}
