@@ -1,6 +1,7 @@
 //! `heartprobe demo`: the monitor of `heartprobe run` and a simulated fleet, in one process.
 
 mod beats;
+mod config;
 mod fleet;
 mod hosts;
 mod mesh;
@@ -124,7 +125,7 @@ impl Demo {
         let (story, key) = (Arc::<Story>::default(), rand::random());
         let network = DemoNetwork::create();
         let (socket, addresses) = network.open().context("opening the hosts' UDP socket")?;
-        let config = fleet::write_config(&storage.path, &addresses, key)
+        let config = config::write_config(&storage.path, &addresses, key)
             .with_context(|| format!("writing to {}", storage.path.display()))?;
         let hosts = HostsThread::start(socket, addresses, Key::from_bytes(key), story.clone())
             .context("starting the simulated hosts")?;

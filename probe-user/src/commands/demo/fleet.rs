@@ -1,19 +1,11 @@
-//! The demo's inventory, and the configuration that lists it.
+//! The demo's inventory.
 
-use std::{
-    fmt,
-    fs::{self, File},
-    io::{self, Write as _},
-    ops::RangeInclusive,
-    os::unix::fs::OpenOptionsExt as _,
-    path::{Path, PathBuf},
-};
-
-use heartprobe_yaml::keys;
-
-use super::network::Addresses;
+use std::{fmt, ops::RangeInclusive};
 
 pub const RACKS: u8 = 25;
+
+/// The rack with a congested uplink. It is slow from the start, so it opens no incident.
+pub const SLOW_RACK: u8 = 11;
 
 /// The slots that each group has in every rack.
 pub const WEB: RangeInclusive<u8> = 1..=68;
@@ -21,7 +13,7 @@ pub const CACHE: RangeInclusive<u8> = 69..=76;
 pub const DB: RangeInclusive<u8> = 77..=80;
 const SWITCH: RangeInclusive<u8> = 81..=81;
 
-const GROUPS: [(&str, RangeInclusive<u8>); 4] = [
+pub const GROUPS: [(&str, RangeInclusive<u8>); 4] = [
     ("web", WEB),
     ("cache", CACHE),
     ("db", DB),
@@ -45,6 +37,17 @@ impl Host {
     pub const fn is_remote(self) -> bool {
         self.rack > 15
     }
+
+    /// Returns the range of the delay that the network adds to a ping from the monitor, ns.
+    pub const fn delay(self) -> RangeInclusive<u64> {
+        if self.rack == SLOW_RACK {
+            18_000_000..=34_000_000
+        } else if self.is_remote() {
+            6_800_000..=7_600_000
+        } else {
+            0..=0
+        }
+    }
 }
 
 impl fmt::Display for Host {
@@ -55,36 +58,4 @@ impl fmt::Display for Host {
             _ => write!(f, "tor-r{rack:02}"),
         }
     }
-}
-
-/// Writes the key and the configuration into a folder, and returns the configuration's path.
-pub fn write_config(folder: &Path, addresses: &Addresses, key: [u8; 16]) -> io::Result<PathBuf> {
-    let mut options = File::options();
-    options.write(true).create_new(true).mode(0o600);
-    options
-        .open(folder.join("key"))?
-        .write_all(keys::format(key).as_bytes())?;
-
-    // The monitor attaches nothing to `lo`, so it need not load its programs.
-    let xdp = if addresses.hosts.is_loopback() {
-        "off"
-    } else {
-        "auto"
-    };
-    let mut config = include_str!("heartprobe.yml")
-        .replace("$xdp", xdp)
-        .replace("$ping_port", &addresses.ping_port.to_string())
-        .replace("$beat_port", &addresses.beats.port().to_string());
-    for (group, slots) in GROUPS {
-        let targets = Host::all(slots).map(|host| {
-            let (address, rack) = (addresses.of(host), host.rack);
-            let site = if host.is_remote() { "fra" } else { "ams" };
-            let labels = format!("{{site: {site}, rack: r{rack:02}}}");
-            format!("\n      - {{name: {host}, address: {address}, labels: {labels}}}")
-        });
-        config = config.replace(&format!("${group}"), &targets.collect::<String>());
-    }
-    let file = folder.join("heartprobe.yml");
-    fs::write(&file, config)?;
-    Ok(file)
 }

@@ -1,4 +1,4 @@
-# The configuration of `heartprobe demo`. fleet.rs fills in the variables.
+# The configuration of `heartprobe demo`. config.rs fills in the variables.
 keys: {current: key}
 xdp: $xdp
 services: {port: $beat_port}

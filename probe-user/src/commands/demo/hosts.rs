@@ -28,9 +28,6 @@ const BATCH: usize = 64;
 const BEAT_INTERVAL_NS: u64 = 1_000_000_000;
 const MESH_TICK_NS: u64 = 20_000_000;
 
-/// The round-trip time to the remote site.
-const REMOTE_DELAY_NS: u64 = 7_000_000;
-
 pub struct HostsThread {
     stop: mpsc::Sender<()>,
     thread: JoinHandle<io::Result<()>>,
@@ -74,7 +71,7 @@ struct Hosts {
     addresses: Addresses,
     key: Key,
     mesh: MeshAgents,
-    /// Replies from the remote site, the earliest first.
+    /// Replies that are on their way, the earliest first.
     delayed: VecDeque<DelayedReply>,
     outbox: Outbox<LONGEST>,
 }
@@ -92,11 +89,12 @@ impl Hosts {
         let mut beats = Beats::default();
         let (mut next_beats, mut next_mesh) = (Moment(0), Moment(0));
         while !stop.is_closed() {
-            let (scene, now) = (story.scene(), clock::monotonic());
+            let scene = story.scene();
             socket.receive(&mut inbox)?;
             for datagram in inbox.datagrams() {
                 self.receive(&datagram, scene);
             }
+            let now = clock::monotonic();
             while let Some(reply) = self.delayed.pop_front_if(|reply| reply.due <= now) {
                 self.send(reply.from, reply.to, &reply.pong.to_bytes());
             }
@@ -134,13 +132,19 @@ impl Hosts {
         let ping = Packet::from_bytes(datagram.bytes).ok();
         let to = datagram.source;
         match ping.and_then(|ping| reflector.answer(&ping, 0, 0).ok()) {
-            Some(pong) if host.is_remote() => self.delayed.push_back(DelayedReply {
-                due: datagram.received + REMOTE_DELAY_NS,
-                from: host,
-                to,
-                pong,
-            }),
-            Some(pong) => self.send(host, to, &pong.to_bytes()),
+            Some(pong) => {
+                let due = datagram.received + rand::random_range(host.delay());
+                let place = self.delayed.partition_point(|reply| reply.due <= due);
+                self.delayed.insert(
+                    place,
+                    DelayedReply {
+                        due,
+                        from: host,
+                        to,
+                        pong,
+                    },
+                );
+            }
             None => {
                 if let Some(answer) = self.mesh.answer(host, datagram.bytes, to) {
                     self.send(host, to, &answer);

@@ -4,18 +4,25 @@ use std::{collections::BTreeMap, time::Duration};
 
 use heartprobe_os::stdout;
 use heartprobe_verdicts::verdict::State;
-use heartprobe_web::api::summary::FleetSummary;
+use heartprobe_web::api::{delays::DelayReport, summary::FleetSummary};
 use tokio::time::sleep;
 
 use super::story::Story;
-use crate::commands::api::ApiClient;
+use crate::commands::{
+    api::ApiClient,
+    words::{loss, millis},
+};
 
 const POLL: Duration = Duration::from_secs(1);
+
+/// How many of the slowest hosts are named.
+const SLOWEST: usize = 3;
 
 /// Prints the story and what the monitor reports, until either the output or the monitor fails.
 pub async fn print(api: &ApiClient, story: &Story) -> anyhow::Result<()> {
     let mut last_lines = Vec::new();
     let mut open_scopes = BTreeMap::new();
+    let mut has_printed_delays = false;
     loop {
         sleep(POLL).await;
         let fleet: FleetSummary = api.get("summary").await?;
@@ -38,6 +45,13 @@ pub async fn print(api: &ApiClient, story: &Story) -> anyhow::Result<()> {
         }
         last_lines = lines;
 
+        if !has_printed_delays && fleet.targets(State::Up) > all / 2 {
+            has_printed_delays = true;
+            for line in delay_lines(&api.get("delays").await?) {
+                print(&line)?;
+            }
+        }
+
         let mut ended = std::mem::take(&mut open_scopes);
         for incident in fleet.incidents {
             if ended.remove(&incident.id).is_none() {
@@ -53,4 +67,21 @@ pub async fn print(api: &ApiClient, story: &Story) -> anyhow::Result<()> {
             print(&format!("    resolved: {scope}"))?;
         }
     }
+}
+
+/// Returns a line for each group, and one for the slowest hosts.
+fn delay_lines(delays: &DelayReport) -> Vec<String> {
+    let groups = delays.groups.iter().map(|group| {
+        format!(
+            "    {:<6}  median {} ms, 99th percentile {} ms, loss {}",
+            group.group,
+            millis(group.figures.rtt_median_seconds),
+            millis(group.figures.rtt_p99_seconds),
+            loss(group.figures.loss)
+        )
+    });
+    let slowest = delays.slowest.iter().take(SLOWEST);
+    let slowest = slowest.map(|host| format!("{} {} ms", host.id.target, millis(host.rtt_seconds)));
+    let slowest = format!("    slowest: {}", slowest.collect::<Vec<_>>().join(", "));
+    groups.chain([slowest]).collect()
 }

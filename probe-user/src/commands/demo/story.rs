@@ -2,7 +2,7 @@
 
 use std::{fmt, ops::RangeInclusive, sync::OnceLock, time::Instant};
 
-use super::fleet::{CACHE, DB, Host, RACKS, WEB};
+use super::fleet::{CACHE, DB, Host, RACKS, SLOW_RACK, WEB};
 
 /// The length of the story in seconds.
 const ROUND: u64 = 120;
@@ -77,7 +77,7 @@ impl fmt::Display for Scene {
         match self {
             Self::Healthy => write!(
                 f,
-                "Demo: 2,000 hosts and 25 switches get a signed ping every second. All is well."
+                "Demo: 2,000 hosts and 25 switches are pinged every second. Rack r{SLOW_RACK} is slow."
             ),
             Self::RackDown(rack) => write!(
                 f,
