@@ -19,9 +19,13 @@ mod jobs;
 mod keygen;
 mod maintenance;
 mod mesh;
+#[cfg(test)]
+mod picture;
 mod ping;
+mod probe_flags;
 mod replay;
 mod report;
+mod rtt_stats;
 mod run;
 mod status;
 mod targets;

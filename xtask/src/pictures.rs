@@ -9,12 +9,12 @@ use crate::{
     test::programs::{BUILD_E2E, TEST_LIBRARIES},
 };
 
-/// The test that draws the terminal of `heartprobe demo`.
-const DEMO: &str = "commands::demo::picture::draw_the_terminal";
+/// The tests that draw `heartprobe demo` and `heartprobe run`. They take turns with the page's port.
+const TERMINALS: &str = "picture::draw_the_terminal -- --ignored --test-threads 1";
 
 /// Builds the programs, lets them run for some minutes, and writes `docs/pictures/`.
 pub fn run(root: &Path) -> Result<()> {
-    let picture = format!("{TEST_LIBRARIES} --quiet --package heartprobe {DEMO} -- --ignored");
+    let picture = format!("{TEST_LIBRARIES} --quiet --package heartprobe {TERMINALS}");
     for arguments in [picture.as_str(), BUILD_E2E] {
         process::run(
             process::cargo()

@@ -38,8 +38,12 @@ use tokio::{
     time::sleep,
 };
 
-use self::{hosts::HostsThread, monitor::MonitorThread, network::DemoNetwork, story::Story};
-use super::{api::ApiClient, run::StorageFolder, top};
+use self::{hosts::HostsThread, network::DemoNetwork, story::Story};
+use super::{
+    api::ApiClient,
+    run::{MonitorThread, StorageFolder},
+    top::{self, TopMode},
+};
 
 /// Watch the monitor at work on 2,000 simulated hosts
 ///
@@ -99,7 +103,7 @@ impl DemoArgs {
         };
         let api = ApiClient::new(HttpClient::default(), &url);
         let shown = if io::stdout().is_terminal() {
-            top::show(api, end).await
+            top::show(api, TopMode::Fleet, end).await
         } else {
             tokio::select! {
                 printed = plain::print(&api, &demo.story) => printed,
@@ -116,6 +120,7 @@ struct Demo {
     story: Arc<Story>,
     monitor: MonitorThread,
     hosts: HostsThread,
+    _network: DemoNetwork,
     _storage: StorageFolder,
 }
 
@@ -130,20 +135,20 @@ impl Demo {
         let hosts = HostsThread::start(socket, addresses, Key::from_bytes(key), story.clone())
             .context("starting the simulated hosts")?;
         let listener = listener.into_std()?;
-        let monitor =
-            MonitorThread::start(network, &config, &storage.path, listener, story.clone())
-                .context("starting the monitor")?;
+        let monitor = monitor::start(&network, &config, &storage.path, listener, story.clone())
+            .context("starting the monitor")?;
         Ok(Self {
             story,
             monitor,
             hosts,
+            _network: network,
             _storage: storage,
         })
     }
 
     /// Waits for the monitor first, so that a slow start skips no part of the story.
     async fn begin_story(&mut self) {
-        self.monitor.ready().await;
+        monitor::ready(&mut self.monitor).await;
         self.story.begin();
     }
 

@@ -23,7 +23,6 @@ use heartprobe_values::{
     address::{AddressKind, ParsedAddress},
     duration::parse as parse_duration,
     egress::{AddressFamily, Egress},
-    url,
 };
 use heartprobe_yaml::keys;
 use probe_common::{maps::ProbeKind, siphash::Key, stamp::STAMP_PORT, wire::REFLECTOR_PORT};
@@ -33,6 +32,7 @@ use self::{
     host::PingedHost,
     pinger::{MOST_IN_FLIGHT, PingPace, PingStopper, Pinger},
 };
+use super::probe_flags::ProbeFlags;
 
 /// Faster pings would be a load test.
 const SHORTEST_INTERVAL: Duration = Duration::from_millis(1);
@@ -48,10 +48,6 @@ const SHORTEST_INTERVAL: Duration = Duration::from_millis(1);
   heartprobe ping --tcp db-1.example.org:5432
   heartprobe ping --http https://www.example.org/healthz
   heartprobe ping --count 0 --interval 200ms 192.0.2.10 '[2001:db8::7]:4862'")]
-#[expect(
-    clippy::struct_excessive_bools,
-    reason = "each is an option of its own"
-)]
 pub struct PingArgs {
     /// Address or name, with :PORT if it is not the usual one; for --http also a URL
     #[arg(required = true, value_name = "HOST")]
@@ -77,13 +73,8 @@ pub struct PingArgs {
     #[arg(long, group = "probe")]
     stamp: bool,
 
-    /// Connect to HOST:PORT by TCP
-    #[arg(long, group = "probe")]
-    tcp: bool,
-
-    /// Send a GET request; a status of 200 to 399 is an answer
-    #[arg(long, group = "probe")]
-    http: bool,
+    #[command(flatten)]
+    flags: ProbeFlags,
 
     /// File with the keys of a group's http, such as headers and tls_config
     #[arg(long = "http.config.file", value_name = "FILE", requires = "http")]
@@ -104,14 +95,6 @@ pub struct PingArgs {
     /// File with the fleet's key [default: the all-zero key]
     #[arg(short, long, value_name = "FILE")]
     key: Option<PathBuf>,
-
-    /// Only IPv4 addresses of a name
-    #[arg(short = '4', conflicts_with = "v6")]
-    v4: bool,
-
-    /// Only IPv6 addresses of a name
-    #[arg(short = '6')]
-    v6: bool,
 
     /// Print only the summary
     #[arg(short, long)]
@@ -144,7 +127,7 @@ impl PingArgs {
             interval: self.interval,
             timeout: self.timeout,
         };
-        if self.tcp || self.http {
+        if self.flags.is_connection() {
             let connector = Connector {
                 hosts,
                 egress: self.egress(),
@@ -162,7 +145,7 @@ impl PingArgs {
 
     /// Returns the hosts, the key and how pings leave, if the arguments are valid.
     fn check(&self) -> anyhow::Result<(Vec<PingedHost>, Key, Via)> {
-        let probe = if self.tcp || self.http {
+        let probe = if self.flags.is_connection() {
             Probe::Tcp
         } else {
             Probe::Heartprobe
@@ -198,13 +181,11 @@ impl PingArgs {
     }
 
     fn family(&self) -> AddressFamily {
-        match (self.v4, self.v6) {
-            (true, _) => AddressFamily::Ipv4,
-            (_, true) => AddressFamily::Ipv6,
-            _ => self
-                .source_address
-                .map_or(AddressFamily::Any, AddressFamily::of),
-        }
+        let of_source = self.source_address.map(AddressFamily::of);
+        self.flags
+            .family()
+            .or(of_source)
+            .unwrap_or(AddressFamily::Any)
     }
 
     const fn probe(&self) -> ProbeKind {
@@ -218,24 +199,14 @@ impl PingArgs {
     }
 
     fn resolve(&self, text: &str, http: &HttpSettings) -> anyhow::Result<PingedHost> {
-        let url = url::parse(text)
-            .filter(|_| self.http)
-            .transpose()
-            .map_err(anyhow::Error::msg)?;
-        let written = url
-            .as_ref()
-            .map_or_else(|| address::parse(text), |url| Ok(url.address.clone()));
-        let ParsedAddress { kind, port } = written.map_err(anyhow::Error::msg)?;
+        let (ParsedAddress { kind, port }, url) = self.flags.parse_host(text, self.flags.http)?;
         let http = self
+            .flags
             .http
             .then(|| http.query(url.as_ref()))
             .transpose()
             .map_err(anyhow::Error::msg)?;
         let text = redact(text);
-        anyhow::ensure!(
-            !self.tcp || port.is_some(),
-            "{text} has no port, which --tcp needs; write HOST:PORT"
-        );
         anyhow::ensure!(
             !self.icmp || port.is_none(),
             "{text} has a port, but ICMP has none; remove it"

@@ -1,11 +1,20 @@
 //! `heartprobe run`.
 
+mod embedded;
 mod hosts;
+mod list;
+#[cfg(test)]
+mod picture;
+mod sampler;
 mod storage;
+mod summary;
+mod terminal;
 
 use std::{
+    ffi::OsString,
+    fs,
     io::{self, IsTerminal as _},
-    net::{SocketAddr, TcpListener},
+    net::SocketAddr,
     path::{Path, PathBuf},
     process::ExitCode,
     sync::Arc,
@@ -13,6 +22,7 @@ use std::{
 };
 
 use anyhow::Context;
+use clap::{Args as _, FromArgMatches as _};
 use heartprobe_config::{self as config, Config};
 use heartprobe_daemon::Daemon;
 use heartprobe_feature::Features;
@@ -22,7 +32,7 @@ use heartprobe_incidents::text::Locale;
 use heartprobe_live::{exposition::Exporter, snapshot::Live};
 use heartprobe_os::{
     log, open_files, processes,
-    program::stop_signal,
+    program::{runtime, stop_signal},
     stdout,
     supervisor::{self, Duty},
     systemd,
@@ -43,17 +53,27 @@ use tokio::{
 };
 
 use self::hosts::HostArgs;
-pub use self::storage::StorageFolder;
+pub use self::{
+    embedded::{Embedding, MonitorThread},
+    storage::StorageFolder,
+};
 use crate::features::{self, FeatureFlags};
 
+const DEFAULT_LISTEN: &str = "127.0.0.1:9862";
+
 /// Probe the given hosts or the configured fleet, and serve the page and metrics
+///
+/// With HOST or --file, a terminal shows each host's round-trip time, jitter and loss, and a summary
+/// after q or Ctrl-C. Otherwise changes are logged.
 ///
 /// As root, or with CAP_NET_ADMIN, CAP_BPF and CAP_PERFMON, replies are timed by eBPF, and otherwise by sockets.
 /// SIGHUP or POST /-/reload reloads the configuration; SIGTERM or SIGINT ends it. With HOST, it
 /// also ends when its terminal closes.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
-  heartprobe run 192.0.2.0/28 db-1.example.org
+  heartprobe run 192.0.2.0/28 db-1.example.org https://www.example.org/
+  heartprobe run -i 200ms --tcp db-1.example.org:5432
+  heartprobe run --file hosts.txt
   heartprobe run
   heartprobe run --config.file ./heartprobe.yml --web.listen-address 0.0.0.0:9862")]
 pub struct RunArgs {
@@ -72,7 +92,7 @@ pub struct RunArgs {
     #[arg(
         long = "web.listen-address",
         value_name = "ADDRESS:PORT",
-        default_value = "127.0.0.1:9862"
+        default_value = DEFAULT_LISTEN
     )]
     listen: String,
 
@@ -115,25 +135,47 @@ pub struct RunArgs {
     pub log: log::LogOptions,
 }
 
-/// What a command that runs the monitor inside its own process provides.
-pub struct Embedding {
-    /// The web server's non-blocking socket, which can belong to another network namespace.
-    pub listener: TcpListener,
-    /// Replaces SIGTERM and SIGINT: the monitor stops when this channel closes.
-    pub stop: mpsc::Receiver<()>,
-    pub features: Features,
-}
-
 impl RunArgs {
+    /// Parses the arguments that follow `heartprobe run`.
+    pub fn from_words<T: Into<OsString> + Clone>(
+        words: impl IntoIterator<Item = T>,
+    ) -> Result<Self, clap::Error> {
+        let command = Self::augment_args(clap::Command::new("run")).no_binary_name(true);
+        Self::from_arg_matches(&command.try_get_matches_from(words)?)
+    }
+
     /// Runs the command until it is stopped.
     pub fn run(mut self) -> anyhow::Result<ExitCode> {
         if self.hosts.is_empty() {
+            self.hosts.refuse_flags()?;
             return self.run_with(None);
         }
+        // The screen is a client of the API, and has no password or certificate.
+        let has_screen =
+            self.web_config.is_none() && terminal::is_available(self.hosts.reads_stdin());
+        if has_screen {
+            terminal::hold_warnings();
+        }
+        let _folder = self.write_config(has_screen)?;
+        if !has_screen {
+            return self.run_with(None);
+        }
+        let listen = self.listen.clone();
+        let is_default = listen == DEFAULT_LISTEN;
+        let run = |embedding| self.run_with(Some(embedding));
+        runtime()?.block_on(terminal::show(&listen, is_default, run))?;
+        Ok(ExitCode::SUCCESS)
+    }
+
+    /// Writes the configuration of the given hosts into a folder, which must outlive the monitor.
+    fn write_config(&mut self, has_screen: bool) -> anyhow::Result<StorageFolder> {
+        let text = self.hosts.config(has_screen)?;
         let folder = StorageFolder::temporary()?;
-        self.config = self.hosts.write_config(&folder.path)?;
+        self.config = folder.path.join("heartprobe.yml");
+        fs::write(&self.config, text)
+            .with_context(|| format!("writing {}", self.config.display()))?;
         self.storage.get_or_insert_with(|| folder.path.clone());
-        self.run_with(None)
+        Ok(folder)
     }
 
     /// Runs the monitor in the calling thread's network namespace until it is stopped.

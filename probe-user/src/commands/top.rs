@@ -2,6 +2,9 @@
 //! [`answer`] do I/O.
 
 mod answer;
+mod chart;
+mod groups;
+mod hosts;
 mod overview;
 mod screen;
 mod target;
@@ -35,7 +38,8 @@ use tokio::{
     time::interval,
 };
 
-use self::{answer::TopQuery, view::TopView};
+pub use self::view::TopMode;
+use self::view::TopView;
 use super::api::{ApiClient, MonitorArgs};
 
 /// Time between two pictures in which nothing happens: they tell how old the last answer is.
@@ -43,8 +47,8 @@ const TICK: Duration = Duration::from_secs(1);
 
 /// Watch a fleet in this terminal
 ///
-/// Shows which hosts are in trouble, since when and why, what changed last, and all that the monitor knows of a host. Press ? for
-/// the keys. `NO_COLOR=1` turns colours off.
+/// Shows round-trip times, jitter and loss, which hosts are in trouble and why, and what changed
+/// last. Press ? for the keys. `NO_COLOR=1` turns colours off.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   heartprobe top
@@ -64,7 +68,10 @@ impl TopArgs {
         let api = self.monitor.client()?;
         runtime()?.block_on(async {
             let mut stop = stop_signal()?;
-            show(api, async move { stop.recv().await.unwrap_or_default() }).await
+            show(api, TopMode::Fleet, async move {
+                stop.recv().await.unwrap_or_default()
+            })
+            .await
         })?;
         Ok(ExitCode::SUCCESS)
     }
@@ -74,7 +81,11 @@ impl TopArgs {
 ///
 /// # Errors
 /// If the terminal fails.
-pub async fn show(api: ApiClient, end: impl Future<Output = ()>) -> anyhow::Result<()> {
+pub async fn show(
+    api: ApiClient,
+    mode: TopMode,
+    end: impl Future<Output = ()>,
+) -> anyhow::Result<()> {
     // The window was closed, or the connection of ssh.
     let mut hangup = signal(SignalKind::hangup())?;
     let end = async {
@@ -90,7 +101,7 @@ pub async fn show(api: ApiClient, end: impl Future<Output = ()>) -> anyhow::Resu
     // report that with `eprintln!`, which then panics.
     let shown = async {
         let mut terminal = ratatui::try_init()?;
-        let drawn = draw_until(&mut terminal, api, inputs()?, end).await;
+        let drawn = draw_until(&mut terminal, api, mode, inputs()?, end).await;
         if terminal.show_cursor().is_err() {
             mem::forget(terminal);
         }
@@ -108,17 +119,19 @@ pub async fn show(api: ApiClient, end: impl Future<Output = ()>) -> anyhow::Resu
 pub async fn draw_until<B: Backend<Error: Send + Sync + 'static>>(
     terminal: &mut Terminal<B>,
     api: ApiClient,
+    mode: TopMode,
     mut inputs: mpsc::UnboundedReceiver<Event>,
     end: impl Future<Output = ()>,
 ) -> anyhow::Result<()> {
-    let mut view = TopView::new(&api.url, &api.options);
+    let mut view = TopView::new(&api.url, &api.options).in_mode(mode);
     let has_colours = env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
-    let (queries, asked) = watch::channel(TopQuery::default());
+    let (queries, asked) = watch::channel(view.query.clone());
     let (answered, mut answers) = mpsc::channel(1);
     tokio::spawn(answer::ask_repeatedly(api, asked, answered));
     let mut tick = interval(TICK);
     tokio::pin!(end);
     loop {
+        view.set_warning(log::last_held_warning(), SystemTime::now());
         terminal.draw(|frame| {
             screen::draw(frame, &view, SystemTime::now());
             if !has_colours {

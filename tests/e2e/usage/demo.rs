@@ -105,6 +105,8 @@ fn root_gets_ebpf_and_sigkill_leaves_nothing_in_the_network() {
     let (mut demo, _temporary) = start(&net, program);
     until_printed(&demo, "timed by eBPF (TC)");
     until_printed(&demo, ALL_UP);
+    until_printed(&demo, " ms, 99th percentile ");
+    until_printed(&demo, "slowest: ");
     let metrics = || http::get(&net.monitor, Daemon::web(), "/metrics");
     let scrape = Scrape::of(&metrics().unwrap()).unwrap();
     assert_eq!(
@@ -186,4 +188,19 @@ fn closing_the_terminal_removes_the_storage() {
             .any(|entry| entry.unwrap().path().is_dir())
     };
     assert!(eventually(Duration::from_secs(30), || !has_storage()));
+}
+
+#[test]
+fn healthy_fleet_shows_its_slow_rack() {
+    require_root!();
+    let net = Net::new();
+    let screen = Screen::run(&net, "demo", SIZES[0]);
+    screen.until_shown(&[
+        "median",
+        "the lossiest and slowest",
+        "rtt ms",
+        "web-11",
+        "▁",
+    ]);
+    screen.quit();
 }

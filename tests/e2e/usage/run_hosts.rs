@@ -9,6 +9,7 @@ use heartprobe_tests::{
     net::{Net, WIRE},
     process::{Process, eventually},
     require_root,
+    server::Server,
 };
 use rustix::process::Signal;
 
@@ -125,6 +126,19 @@ fn errors_name_the_argument() {
         ("--key key", "<HOST>"),
         ("heartprobe.yml", "write --config.file FILE"),
         ("hosts.csv", "looks like a file"),
+        ("hosts.txt", "or --file FILE"),
+        ("--file /missing", "/missing: cannot read the list"),
+        ("--file /dev/null", "no hosts"),
+        ("127.0.0.1:22", "add --tcp"),
+        ("--tcp 127.0.0.1", "write HOST:PORT"),
+        ("--tcp --key key 127.0.0.1:22", "cannot be used with"),
+        (
+            "--tcp --config.file a.yml",
+            "do not apply to a configuration",
+        ),
+        ("-6 127.0.0.1", "remove it, or -6"),
+        ("-i 1ms 127.0.0.1", "10ms to 1h"),
+        ("http://a:secret@127.0.0.1/", "heartprobe: \"127.0.0.1/\": "),
         ("./hosts", "looks like a file"),
         ("--config.file a.yml 127.0.0.1", "cannot be used with"),
     ] {
@@ -134,4 +148,92 @@ fn errors_name_the_argument() {
             "{arguments}: {error}"
         );
     }
+}
+
+/// Returns the cells of a host's row in the summary, without its name.
+fn summary_row<'a>(summary: &'a str, host: &str) -> Vec<&'a str> {
+    let mut rows = summary.lines().map(str::split_whitespace);
+    let row = rows.find_map(|mut row| (row.next() == Some(host)).then_some(row));
+    row.expect(summary).collect()
+}
+
+#[test]
+fn network_shows_its_living_hosts_first_and_ends_with_a_summary() {
+    require_root!();
+    let net = Net::new();
+    net.fleet.ip("route add local 198.18.64.200/31 dev lo");
+    let screen = Screen::run(&net, "run 198.18.64.0/24", SIZES[0]);
+    screen.until_shown(&["2 up  252 dead", ".64.200", ".64.201", "rtt ms", "▁"]);
+    net.fleet.ip("route add local 198.18.64.200 dev lo");
+    net.fleet.ip("route del local 198.18.64.200/31 dev lo");
+    screen.until_shown(&["1 up  253 dead", "198.18.64.201  for "]);
+    let summary = screen.quit();
+    let row = summary_row(&summary, "198.18.64.200");
+    assert!(row[0] == row[1] && row[2] == "0%", "{summary}");
+    let times = [3, 4, 5].map(|column| row[column].parse::<f64>().unwrap());
+    assert!(times[0] > 0.0 && times.is_sorted(), "{summary}");
+    assert_ne!(summary_row(&summary, "198.18.64.201")[2], "0%");
+    for part in [
+        "198.18.64.1-198.18.64.199",
+        "2 of 254 hosts replied",
+        "status=0",
+    ] {
+        assert!(summary.contains(part), "{summary}");
+    }
+    for noise in ["->", "incident", "silent"] {
+        assert!(!summary.contains(noise), "{summary}");
+    }
+}
+
+#[test]
+fn two_runs_share_a_machine_and_end_by_ctrl_c_and_sigterm() {
+    require_root!();
+    let net = Net::new();
+    let screens = [(); 2].map(|()| {
+        let screen = Screen::run(&net, "run 198.19.0.1", SIZES[0]);
+        screen.until_shown(&["1 up", "▁"]);
+        screen
+    });
+    screens[0].press("\u{3}");
+    screens[1].signal(Signal::TERM);
+    for summary in screens.map(Screen::ends_restored) {
+        assert_eq!(summary_row(&summary, "198.19.0.1")[2], "0%");
+        assert!(summary.contains("status=0"), "{summary}");
+    }
+}
+
+#[test]
+fn piped_list_gets_the_screen_and_its_warning_is_kept() {
+    require_root!();
+    let net = Net::new();
+    let _server = Server::start(&net.fleet, "198.19.0.1:80", None);
+    let list = r"# web\r\n198.19.0.1:80\r\n198.19.0.300\r\nhttp://198.19.0.1/a.json\r\n";
+    let line = format!("printf '{list}' | \"$HEARTPROBE\" run --tcp --file -");
+    let screen = Screen::shell(&net, &line, SIZES[0]);
+    screen.until_shown(&["2 up", "http://198.19.0.1/a.json", "rtt ms"]);
+    let summary = screen.quit();
+    for part in ["standard input: ignored: line 3", "2 of 2 hosts replied"] {
+        assert!(summary.contains(part), "{summary}");
+    }
+}
+
+#[test]
+fn background_jobs_and_failed_starts_leave_the_terminal_alone() {
+    require_root!();
+    let run = "\"$HEARTPROBE\" run -i 100ms 198.18.64.1";
+    for job_control in ["-m", "+m"] {
+        let net = Net::new();
+        let line = format!("set {job_control}; {run} & read line; kill $!; wait");
+        let screen = Screen::shell(&net, &line, SIZES[0]);
+        screen.until("-> dead");
+        screen.press("\n");
+        screen.until("speed ");
+        assert!(!screen.file("output").contains('\u{1b}'));
+    }
+    let net = Net::new();
+    let line = format!("{run} --web.listen-address 198.18.64.1:9862");
+    let screen = Screen::shell(&net, &line, SIZES[0]);
+    screen.until("status=1");
+    screen.until("cannot listen on");
+    assert!(!screen.file("output").contains('\u{1b}'));
 }

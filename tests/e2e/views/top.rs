@@ -10,6 +10,7 @@ use std::{
 };
 
 use heartprobe_tests::{
+    behaviour::slow,
     config::fleet,
     daemon::{Daemon, State, folder, heartprobe},
     net::Net,
@@ -46,10 +47,14 @@ impl Screen {
 
     /// Runs a command with a verbose log, and then shows the settings of the terminal.
     pub fn run(net: &Net, command: &str, size: (usize, usize)) -> Self {
+        let line = format!("sh -c 'echo $$ > \"$PID\"; exec \"$HEARTPROBE\" {command}'");
+        Self::shell(net, &line, size)
+    }
+
+    /// The same for a line of the shell, in which the program is `$HEARTPROBE`.
+    pub fn shell(net: &Net, line: &str, size: (usize, usize)) -> Self {
         let (columns, lines) = size;
-        let script = format!(
-            "stty rows {lines} cols {columns}; sh -c 'echo $$ > \"$PID\"; exec \"$HEARTPROBE\" {command}'; stty -a"
-        );
+        let script = format!("stty rows {lines} cols {columns}; {line}; echo status=$?; stty -a");
         let folder = folder();
         let keys = folder.path().join("keys");
         mknodat(CWD, &keys, FileType::Fifo, Mode::RUSR | Mode::WUSR, 0).unwrap();
@@ -86,7 +91,7 @@ impl Screen {
         }
     }
 
-    fn file(&self, name: &str) -> String {
+    pub fn file(&self, name: &str) -> String {
         let path: PathBuf = self.folder.path().join(name);
         let bytes = fs::read(path).unwrap_or_default();
         String::from_utf8_lossy(&bytes).into_owned()
@@ -99,7 +104,7 @@ impl Screen {
     }
 
     /// Returns what the terminal shows. Fails if any text has scrolled or overflowed the screen.
-    fn text(&self) -> String {
+    pub fn text(&self) -> String {
         let output = self.file("output");
         let (_, drawn) = output.split_once("\u{1b}[?1049h").unwrap_or_default();
         assert!(!drawn.contains('\n'), "a line was printed: {drawn:?}");
@@ -134,13 +139,23 @@ impl Screen {
         self.folder
     }
 
-    pub fn quit(mut self) {
-        self.keys.write_all(b"q").unwrap();
-        self.ends_restored();
+    pub fn press(&self, keys: &str) {
+        (&self.keys).write_all(keys.as_bytes()).unwrap();
     }
 
-    /// Waits for the end of `top`, and checks that the terminal is as it was before.
-    fn ends_restored(mut self) {
+    pub fn signal(&self, signal: Signal) {
+        let pid = Pid::from_raw(self.file("pid").trim().parse().unwrap());
+        kill_process(pid.unwrap(), signal).unwrap();
+    }
+
+    pub fn quit(self) -> String {
+        self.press("q");
+        self.ends_restored()
+    }
+
+    /// Waits for the end of `top`, and checks that the terminal is as it was before. Returns what
+    /// was printed after the screen.
+    pub fn ends_restored(mut self) -> String {
         self.process.exit(SLACK);
         let output = self.file("output");
         let (_, after) = output.rsplit_once("\u{1b}[?1049l").unwrap();
@@ -150,6 +165,7 @@ impl Screen {
         for setting in ["icanon", "echo", "isig", "opost"] {
             assert!(settings.contains(&setting), "{setting}: {after:?}");
         }
+        after.to_owned()
     }
 }
 
@@ -186,8 +202,63 @@ fn signals_restore_the_terminal() {
     for signal in [Signal::TERM, Signal::HUP] {
         let screen = Screen::open(&net);
         screen.until("Trying");
-        let pid = Pid::from_raw(screen.file("pid").trim().parse().unwrap());
-        kill_process(pid.unwrap(), signal).unwrap();
+        screen.signal(signal);
         screen.ends_restored();
     }
+}
+
+#[test]
+fn slow_host_leads_the_lists_that_are_sorted_by_rtt() {
+    const SLOW: &str = "198.19.0.3";
+    require_root!();
+    let net = Net::new();
+    let hosts = [HOST, SLOW].map(|address| Host::start(&net.fleet, address));
+    hosts[1].now(slow(Duration::from_millis(30)));
+    let daemon = Daemon::run(&net.monitor, &fleet(&[DYING, HOST, SLOW]));
+    daemon.until_state(DYING, State::Dead);
+    let targets = |arguments: &str| {
+        let run = || {
+            heartprobe()
+                .arg("targets")
+                .args(arguments.split(' '))
+                .output()
+        };
+        String::from_utf8(net.monitor.enter(run).unwrap().stdout).unwrap()
+    };
+    let is_sorted = |text: &String| {
+        let places = ["rtt ms  jitter  loss", SLOW, HOST, DYING]
+            .map(|part| text.split(" events ").next()?.rfind(part));
+        places[0].is_some() && places.is_sorted()
+    };
+    let list =
+        poll(SLACK, || Some(targets("--sort rtt")).filter(is_sorted)).expect("a sorted list");
+    let rtt = list
+        .lines()
+        .nth(1)
+        .unwrap()
+        .split_whitespace()
+        .nth_back(2)
+        .unwrap();
+    assert!(rtt.parse::<f64>().unwrap() >= 30.0, "{list}");
+    for order in ["jitter", "loss"] {
+        let is_last = |list: &String| list.lines().nth(3).is_some_and(|last| last.contains(DYING));
+        let list = || targets(&format!("--sort {order}"));
+        assert!(
+            poll(SLACK, || Some(list()).filter(is_last)).is_some(),
+            "{}",
+            list()
+        );
+    }
+    assert!(targets("--csv").contains(",maintenance,rtt_seconds,jitter_seconds,loss"));
+
+    let screen = Screen::open(&net);
+    screen.until_shown(&["all hosts, worst first", "median", "▁"]);
+    screen.press("sss");
+    screen.until_shown(&["slowest first"]);
+    assert!(
+        poll(SLACK, || Some(screen.text()).filter(is_sorted)).is_some(),
+        "{}",
+        screen.text()
+    );
+    screen.quit();
 }

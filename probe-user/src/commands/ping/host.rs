@@ -8,6 +8,8 @@ use std::{
 use heartprobe_fleet::HttpQuery;
 use probe_common::wire::REFLECTOR_PORT;
 
+use crate::commands::rtt_stats::RttStats;
+
 /// A host and its counts. Pings that never left, or may still be answered, are not lost.
 #[derive(Debug)]
 pub(super) struct PingedHost {
@@ -91,20 +93,13 @@ impl PingedHost {
             }
         }
         writeln!(out)?;
-        let (Some(&min), Some(&max)) = (self.times.iter().min(), self.times.iter().max()) else {
+        let stats: RttStats = self.times.iter().copied().collect();
+        let Some([min, mean, max, deviation]) = stats.figures() else {
             return Ok(());
         };
-        let times = || self.times.iter().map(|&time| time as f64);
-        let count = f64::from(received);
-        let mean = times().sum::<f64>() / count;
-        let deviation = (times().map(|time| (time - mean).powi(2)).sum::<f64>() / count).sqrt();
         writeln!(
             out,
-            "rtt min/avg/max/mdev = {:.3}/{:.3}/{:.3}/{:.3} ms",
-            min as f64 / 1e6,
-            mean / 1e6,
-            max as f64 / 1e6,
-            deviation / 1e6
+            "rtt min/avg/max/mdev = {min:.3}/{mean:.3}/{max:.3}/{deviation:.3} ms"
         )
     }
 }

@@ -2,85 +2,233 @@
 
 use std::{
     collections::HashSet,
-    fs, io,
+    io,
     path::{self, Path, PathBuf},
+    time::Duration,
 };
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, anyhow, bail, ensure};
 use heartprobe_config::Errors;
+use heartprobe_fleet::Class;
+use heartprobe_http::redact;
 use heartprobe_net::udp::{ICMP_NEEDS, Socket, SocketOptions};
+use heartprobe_values::{
+    address::{self, AddressKind},
+    duration,
+    egress::AddressFamily,
+    url::UrlError,
+};
 use heartprobe_yaml::problem::Problems;
-use serde_json::json;
+use serde_json::{Value, json};
 
-use crate::features;
-
-/// The line of the configuration that has the first host. Each further host has its own line.
-const FIRST_HOST_LINE: usize = 3;
+use super::list;
+use crate::{commands::probe_flags::ProbeFlags, features};
 
 /// No top-level domain has one of these names.
 const FILE_EXTENSIONS: [&str; 8] = ["cfg", "conf", "csv", "ini", "json", "txt", "yaml", "yml"];
 
+/// On a screen, up to this many hosts are pinged every second. More keep the usual interval.
+const MAX_FAST_HOSTS: u128 = 1_024;
+
+/// All hosts of a long list can have the same mistake.
+const MAX_ERRORS: usize = 10;
+
 #[derive(Debug, clap::Args)]
 pub struct HostArgs {
-    /// Names, addresses or networks to ping by ICMP, without a configuration file
-    #[arg(value_name = "HOST", conflicts_with = "config", value_parser = parse_host)]
+    /// Names, addresses or networks to ping by ICMP, and URLs to request, without a configuration file
+    #[arg(value_name = "HOST", conflicts_with = "config", value_parser = refuse_file)]
     hosts: Vec<String>,
 
+    /// Read a HOST from each line of this file, as fping does; - is standard input
+    #[arg(short, long, value_name = "FILE", conflicts_with = "config")]
+    file: Option<PathBuf>,
+
+    /// Time between two pings to a HOST, 10ms to 1h; below 1s it is also the timeout [default: 1s
+    /// for up to 1,024 hosts on a terminal, otherwise 5s]
+    #[arg(short, long, value_name = "DURATION", conflicts_with = "config", value_parser = parse_interval)]
+    interval: Option<Duration>,
+
+    #[command(flatten)]
+    flags: ProbeFlags,
+
     /// Ping each HOST by signed UDP instead, with the key in this file; the hosts must run the agent
-    #[arg(
-        long,
-        value_name = "FILE",
-        requires = "hosts",
-        conflicts_with = "config"
-    )]
+    #[arg(long, value_name = "FILE", group = "probe", conflicts_with = "config")]
     key: Option<PathBuf>,
+}
+
+/// The arguments, by the group that they form.
+#[derive(Default)]
+struct Groups<'a> {
+    hosts: Vec<&'a str>,
+    urls: Vec<&'a str>,
+    /// The number of targets, with every address of a network.
+    size: u128,
 }
 
 impl HostArgs {
     pub fn is_empty(&self) -> bool {
-        self.hosts.is_empty()
+        self.hosts.is_empty() && self.file.is_none()
     }
 
-    /// Writes the configuration into a folder, and returns its path.
+    pub fn reads_stdin(&self) -> bool {
+        self.file.as_deref().is_some_and(list::is_stdin)
+    }
+
+    /// Refuses flags that a run with a configuration file would ignore.
+    pub fn refuse_flags(&self) -> Result<(), Errors> {
+        if self.flags == ProbeFlags::default() && self.interval.is_none() && self.key.is_none() {
+            return Ok(());
+        }
+        let error = "heartprobe: -i, -4, -6, --tcp, --http and --key do not apply to a configuration \
+                     file; remove them, or give <HOST>... or --file <FILE> in its place";
+        Err(Errors(vec![error.to_owned()]))
+    }
+
+    /// Returns the text of a valid configuration.
     ///
     /// # Errors
     /// If an argument is invalid, or this process may not ping.
-    pub fn write_config(&self, folder: &Path) -> anyhow::Result<PathBuf> {
-        let text = self.config()?;
-        if self.key.is_none()
+    pub fn config(&self, has_screen: bool) -> anyhow::Result<String> {
+        let listed = self
+            .file
+            .as_deref()
+            .map(list::read)
+            .transpose()?
+            .unwrap_or_default();
+        let groups = self.groups(&listed)?;
+        let text = self.render(&groups, has_screen)?;
+        if self.probe() == "icmp"
+            && !groups.hosts.is_empty()
             && let Err(error) = Socket::open_icmp(false, 0..=0, &SocketOptions::default())
             && error.kind() == io::ErrorKind::PermissionDenied
         {
             bail!("this process may not ping by ICMP; run it with sudo, {ICMP_NEEDS}");
         }
-        let file = folder.join("heartprobe.yml");
-        fs::write(&file, text).with_context(|| format!("writing {}", file.display()))?;
-        Ok(file)
+        Ok(text)
     }
 
-    /// Returns a valid configuration. Errors name the argument, as the user never sees the file.
-    fn config(&self) -> anyhow::Result<String> {
-        let probe = match &self.key {
-            Some(key) => {
-                let key = path::absolute(key).context("--key")?;
-                format!("keys: {{current: {}}}", json!(key.to_string_lossy()))
-            }
-            None => "defaults: {probe: icmp}".to_owned(),
+    const fn probe(&self) -> &'static str {
+        match (self.flags.tcp, self.flags.http, &self.key) {
+            (true, ..) => "tcp",
+            (_, true, _) => "http",
+            (.., Some(_)) => "heartprobe",
+            _ => "icmp",
+        }
+    }
+
+    fn groups<'a>(&'a self, listed: &'a [String]) -> Result<Groups<'a>, Errors> {
+        let (mut groups, mut seen) = (Groups::default(), HashSet::new());
+        let hosts = self
+            .hosts
+            .iter()
+            .chain(listed)
+            .filter(|host| seen.insert(*host));
+        let errors = hosts.filter_map(|host| {
+            let error = self.add(host, &mut groups).err()?;
+            Some(format!("heartprobe: {}: {error}", quoted(host)))
+        });
+        let errors: Vec<_> = errors.take(MAX_ERRORS).collect();
+        if errors.is_empty() {
+            Ok(groups)
+        } else {
+            Err(Errors(errors))
+        }
+    }
+
+    /// Adds a host. It catches the mistakes for which the configuration's advice would name keys.
+    fn add<'a>(&self, host: &'a str, groups: &mut Groups<'a>) -> anyhow::Result<()> {
+        let parsed = self.flags.parse_host(host, true);
+        let (address, url) = parsed.map_err(|error| match error.downcast_ref() {
+            Some(UrlError::UserName) => anyhow!("{error} in a configuration file, or remove it"),
+            _ => error,
+        })?;
+        ensure!(
+            url.is_some() || address.port.is_none() || self.probe() != "icmp",
+            "ICMP has no ports; remove the port, or add --tcp and give every host one"
+        );
+        let (ip, count) = match address.kind {
+            AddressKind::Ip(ip, _) => (Some(ip), 1),
+            AddressKind::Network(net) => (Some(net.addr()), address::host_count(net)),
+            AddressKind::Name(_) => (None, 1),
         };
-        let mut seen = HashSet::new();
-        let hosts = self.hosts.iter().filter(|host| seen.insert(*host));
-        let hosts: Vec<_> = hosts.map(|host| json!(host).to_string()).collect();
-        let targets = hosts.join(",\n  ");
-        let text = format!("{probe}\ngroups: [{{name: hosts, targets: [\n  {targets}]}}]\n");
+        if let Some((ip, family)) = ip.zip(self.flags.family()) {
+            let version = if ip.is_ipv4() { 6 } else { 4 };
+            ensure!(
+                family.admits(ip),
+                "not an IPv{version} address; remove it, or -{version}"
+            );
+        }
+        groups.size = groups.size.saturating_add(count);
+        match url {
+            Some(_) => groups.urls.push(host),
+            None => groups.hosts.push(host),
+        }
+        Ok(())
+    }
+
+    fn defaults(&self, size: u128, has_screen: bool) -> Value {
+        let usual = Class::default();
+        let fast = (has_screen && size <= MAX_FAST_HOSTS).then_some(Duration::from_secs(1));
+        let interval = self.interval.or(fast).unwrap_or(usual.interval);
+        let family = match self.flags.family() {
+            Some(AddressFamily::Ipv4) => "ipv4",
+            Some(_) => "ipv6",
+            None => "any",
+        };
+        json!({
+            "interval": duration::show(interval),
+            "timeout": duration::show(usual.timeout.min(interval)),
+            "late_after": duration::show(usual.late_after.min(interval)),
+            "address_family": family,
+            // Retries would inflate the loss in the summary.
+            "retries": if has_screen { "off" } else { "on" },
+        })
+    }
+
+    /// Writes and checks the configuration. Errors name the argument, as the user never sees the file.
+    fn render(&self, groups: &Groups<'_>, has_screen: bool) -> anyhow::Result<String> {
+        // Each line has the host that it is from. The first is that of the key.
+        let mut lines = vec![(String::new(), None)];
+        if let Some(key) = &self.key {
+            let key = path::absolute(key).context("--key")?;
+            lines[0].0 = format!("keys: {{current: {}}}", json!(key.to_string_lossy()));
+        }
+        lines.push((
+            format!("defaults: {}", self.defaults(groups.size, has_screen)),
+            None,
+        ));
+        lines.push(("groups:".to_owned(), None));
+        for (name, probe, hosts) in [
+            ("hosts", self.probe(), &groups.hosts),
+            ("urls", "http", &groups.urls),
+        ] {
+            if !hosts.is_empty() {
+                let head = [
+                    format!("- name: {name}"),
+                    format!("  probe: {probe}"),
+                    "  targets:".to_owned(),
+                ];
+                lines.extend(head.map(|line| (line, None)));
+                lines.extend(
+                    hosts
+                        .iter()
+                        .map(|&host| (format!("  - {}", json!(host)), Some(host))),
+                );
+            }
+        }
+        let text: String = lines
+            .iter()
+            .flat_map(|(line, _)| [line.as_str(), "\n"])
+            .collect();
 
         let mut problems = Problems::new(Path::new("HOST"));
         let sections = features::all().sections();
         heartprobe_config::parse(text.as_bytes(), Path::new("/"), &sections, &mut problems);
         let errors = problems.iter().map(|(place, problem)| {
-            let argument = match (place.line as usize).checked_sub(FIRST_HOST_LINE) {
-                Some(number) => hosts.get(number).map_or("HOST", String::as_str),
-                None if place.line == 1 => "--key",
-                None => "HOST",
+            let argument = match lines.get((place.line as usize).saturating_sub(1)) {
+                Some((_, Some(host))) => quoted(host),
+                _ if place.line == 1 => "--key".to_owned(),
+                _ => "HOST".to_owned(),
             };
             let without_path = problem.split_once(": ").map_or(&*problem, |(_, rest)| rest);
             match without_path.split_once(": already defined at ") {
@@ -88,7 +236,7 @@ impl HostArgs {
                 None => format!("heartprobe: {argument}: {without_path}"),
             }
         });
-        let errors: Vec<_> = errors.collect();
+        let errors: Vec<_> = errors.take(MAX_ERRORS).collect();
         if errors.is_empty() {
             Ok(text)
         } else {
@@ -97,16 +245,89 @@ impl HostArgs {
     }
 }
 
+/// Quotes an argument for a message, without the password or the query of a URL.
+fn quoted(host: &str) -> String {
+    let host = if host.contains('?') {
+        &redact(host)
+    } else {
+        host
+    };
+    json!(host.rsplit('@').next()).to_string()
+}
+
+fn parse_interval(text: &str) -> Result<Duration, String> {
+    let interval = duration::parse(text)?;
+    let is_valid = (Duration::from_millis(10)..=Duration::from_hours(1)).contains(&interval);
+    is_valid
+        .then_some(interval)
+        .ok_or_else(|| "must be 10ms to 1h".to_owned())
+}
+
 /// Refuses a file's name. As a host name it would start a monitor that watches nothing.
-fn parse_host(text: &str) -> Result<String, &'static str> {
+fn refuse_file(text: &str) -> Result<String, &'static str> {
     let has_extension = text
         .rsplit_once('.')
         .is_some_and(|(_, extension)| FILE_EXTENSIONS.contains(&extension));
-    if has_extension || text.starts_with(['/', '.']) {
+    let is_path = text == "-"
+        || text.starts_with(['/', '.'])
+        || address::parse(text).is_err() && Path::new(text).is_file();
+    if is_path || has_extension && !text.contains("://") {
         return Err(
-            "this looks like a file; write --config.file FILE for a configuration, or $(cat FILE) \
+            "this looks like a file; write --config.file FILE for a configuration, or --file FILE \
              for a list of hosts",
         );
     }
     Ok(text.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use heartprobe_fleet::Probe;
+
+    use super::*;
+    use crate::commands::run::RunArgs;
+
+    fn classes(arguments: &str, has_screen: bool) -> Vec<Class> {
+        let args = RunArgs::from_words(arguments.split(' ')).unwrap().hosts;
+        let text = args.render(&args.groups(&[]).unwrap(), has_screen).unwrap();
+        let (root, sections) = (Path::new("/"), features::all().sections());
+        let config =
+            heartprobe_config::parse(text.as_bytes(), root, &sections, &mut Problems::new(root));
+        config.unwrap().classes
+    }
+
+    #[test]
+    fn only_few_hosts_on_a_screen_are_pinged_faster_by_default() {
+        for (arguments, has_screen, expected) in [
+            ("10.0.0.0/22", true, [1_000, 1_000]),
+            ("10.0.0.0/21", true, [5_000, 1_000]),
+            ("10.0.0.1", false, [5_000, 1_000]),
+            ("-i 10ms 10.0.0.1", false, [10, 10]),
+            ("-i 1h 10.0.0.1", true, [3_600_000, 1_000]),
+        ] {
+            let class = &classes(arguments, has_screen)[0];
+            let times = [class.interval, class.timeout].map(|time| time.as_millis());
+            assert_eq!(
+                (times, class.retries),
+                (expected, !has_screen),
+                "{arguments}"
+            );
+        }
+    }
+
+    #[test]
+    fn flags_choose_probe_and_family_and_urls_are_always_requested() {
+        for (arguments, probe, family) in [
+            ("a", Probe::Icmp, AddressFamily::Any),
+            ("-4 --tcp a:22", Probe::Tcp, AddressFamily::Ipv4),
+            ("-6 --http a", Probe::Http, AddressFamily::Ipv6),
+        ] {
+            let classes = classes(&format!("{arguments} http://a/health.json"), true);
+            let found: Vec<_> = classes
+                .iter()
+                .map(|class| (class.probe, class.family))
+                .collect();
+            assert_eq!(found, [(probe, family), (Probe::Http, family)]);
+        }
+    }
 }

@@ -5,8 +5,12 @@ use std::time::{Duration, Instant, SystemTime};
 use heartprobe_fleet::TargetId;
 use heartprobe_history::PastEvent;
 use heartprobe_web::api::{
-    events::EventPage, states::FleetStates, summary::FleetSummary, target::TargetDetail,
-    targets::TargetPage,
+    delays::DelayReport,
+    events::EventPage,
+    states::FleetStates,
+    summary::FleetSummary,
+    target::TargetDetail,
+    targets::{TargetPage, TargetSummary},
 };
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use tokio::{
@@ -22,8 +26,18 @@ use crate::commands::{
 /// Time between an answer and the next question. A slow monitor gets more: as long as it needed.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// How many targets and events are asked for: more than any terminal has lines.
-const LISTED: usize = 200;
+/// How many targets and events are asked for: all of a /24.
+const LISTED: usize = 256;
+
+/// The first answers follow each other faster, to show a new monitor's first replies at once.
+const FIRST_PAUSE: Duration = Duration::from_millis(250);
+const WARM_UP: Duration = Duration::from_secs(2);
+
+/// How many of each host's last pings are asked for: all that the monitor keeps.
+const PINGS: usize = 90;
+
+/// How many of a healthy fleet's lossiest hosts precede the slowest.
+const LOSSIEST: usize = 3;
 
 /// The states of targets that are worth a line.
 const TROUBLE: &str = "dead,zombie,critical,unknown,overloaded,lossy";
@@ -56,6 +70,25 @@ pub enum TopOrder {
     Newest,
     /// As in the configuration.
     Configured,
+    /// Hosts that have ever answered first.
+    Answered,
+    /// By the last round-trip time.
+    Rtt,
+    Jitter,
+    Loss,
+}
+
+impl TopOrder {
+    const fn is_measured(self) -> bool {
+        matches!(self, Self::Rtt | Self::Jitter | Self::Loss)
+    }
+}
+
+impl TopQuery {
+    /// Returns whether only hosts in trouble are listed. A search or a ranking covers all states.
+    pub fn is_for_trouble(&self) -> bool {
+        !self.all && self.text.is_empty() && !self.order.is_measured()
+    }
 }
 
 /// What the monitor has answered.
@@ -71,6 +104,10 @@ pub struct TopAnswer {
     pub states: FleetStates,
     /// The targets in the list.
     pub targets: TargetPage,
+    /// Whether these are the lossiest and slowest targets, because none is in trouble.
+    pub lists_outliers: bool,
+    /// The groups' round-trip times and loss; `None` from an older monitor.
+    pub delays: Option<DelayReport>,
     /// The last events, newest first.
     pub events: Vec<PastEvent>,
     /// The target whose details are shown.
@@ -100,6 +137,7 @@ pub async fn ask_repeatedly(
     answers: mpsc::Sender<anyhow::Result<TopAnswer>>,
 ) {
     let mut last = LastAnswers::default();
+    let start = Instant::now();
     loop {
         let query = queries.borrow_and_update().clone();
         let asked = async {
@@ -107,7 +145,14 @@ pub async fn ask_repeatedly(
             let answer = Box::pin(ask(&api, &query, &mut last)).await;
             // If nobody waits for it any more, there are no more queries either.
             let _ = answers.send(answer).await;
-            sleep(PAUSE.max(begin.elapsed())).await;
+            let pause = if start.elapsed() < WARM_UP {
+                FIRST_PAUSE
+            } else {
+                PAUSE
+            };
+            // A ranking reads the whole fleet, so it gets at most a fifth of a core.
+            let factor = if query.order.is_measured() { 4 } else { 1 };
+            sleep(pause.max(begin.elapsed() * factor)).await;
         };
         tokio::select! {
             changed = queries.changed() => if changed.is_err() { return },
@@ -124,15 +169,8 @@ async fn ask(
     let at = SystemTime::now();
     let opened = wanted.opened.as_ref();
     let filters = event_filters(wanted);
-    let targets = async {
-        match api.get(&targets(wanted, TROUBLE)).await {
-            Err(error) if TooOld::lacks(&error, "lossy") => {
-                api.get(&targets(wanted, TROUBLE.trim_end_matches(",lossy")))
-                    .await
-            }
-            page => page,
-        }
-    };
+    // An older monitor lacks this path. Any other fault also fails the other requests.
+    let delays = async { Ok(api.get::<DelayReport>("delays").await.ok()) };
     let opened = async {
         let Some(id) = opened else { return Ok(None) };
         let [group, target] =
@@ -140,40 +178,83 @@ async fn ask(
         let target = api.get(&format!("targets/{group}/{target}")).await;
         target.map(Some)
     };
-    let (summary, states, targets, opened, events) = tokio::try_join!(
+    let (summary, states, mut targets, mut delays, opened, events) = tokio::try_join!(
         api.get_again("summary", &mut last.summary),
         api.get_again("states?behind=true&paging=true", &mut last.states),
-        targets,
+        list(api, wanted),
+        delays,
         opened,
         last.events.read(api, filters)
     )?;
+    let mut lists_outliers = false;
+    if wanted.is_for_trouble()
+        && targets.targets.is_empty()
+        && let Some(delays) = &mut delays
+    {
+        targets.targets = if wanted.group.is_some() {
+            let filter = query([("group", wanted.group.clone())]);
+            take_outliers(&mut api.get(&format!("delays?{filter}")).await?)
+        } else {
+            take_outliers(delays)
+        };
+        lists_outliers = !targets.targets.is_empty();
+    }
     Ok(TopAnswer {
         query: wanted.clone(),
         at,
         summary,
         states,
         targets,
+        lists_outliers,
+        delays,
         events,
         opened,
     })
 }
 
+/// Returns the lossiest hosts and then the slowest, each once.
+fn take_outliers(delays: &mut DelayReport) -> Vec<TargetSummary> {
+    let mut hosts: Vec<_> = delays.lossiest.drain(..).take(LOSSIEST).collect();
+    delays
+        .slowest
+        .retain(|slow| hosts.iter().all(|lossy| lossy.id != slow.id));
+    hosts.append(&mut delays.slowest);
+    hosts
+}
+
+/// Asks for the list of targets, and again without whatever an older monitor lacks.
+async fn list(api: &ApiClient, wanted: &TopQuery) -> anyhow::Result<TargetPage> {
+    let (mut trouble, mut pings) = (TROUBLE, Some(PINGS));
+    loop {
+        match api.get(&targets(wanted, trouble, pings)).await {
+            Err(error) if pings.is_some() && TooOld::lacks(&error, "sparkline") => pings = None,
+            Err(error) if trouble == TROUBLE && TooOld::lacks(&error, "lossy") => {
+                trouble = TROUBLE.trim_end_matches(",lossy");
+            }
+            page => return page,
+        }
+    }
+}
+
 /// Returns where the list of targets is.
-fn targets(wanted: &TopQuery, trouble: &str) -> String {
-    // Who searches for a host wants to see it in any state.
-    let in_trouble = !wanted.all && wanted.text.is_empty();
+fn targets(wanted: &TopQuery, trouble: &str, pings: Option<usize>) -> String {
     let text = Some(&wanted.text).filter(|text| !text.is_empty());
     let order = match wanted.order {
         TopOrder::Worst => Some("worst"),
         TopOrder::Newest => Some("newest"),
         TopOrder::Configured => None,
+        TopOrder::Answered => Some("answered"),
+        TopOrder::Rtt => Some("rtt"),
+        TopOrder::Jitter => Some("jitter"),
+        TopOrder::Loss => Some("loss"),
     };
     let filters = query([
         ("limit", Some(LISTED.to_string())),
         ("group", wanted.group.clone()),
         ("text", text.cloned()),
-        ("state", in_trouble.then(|| trouble.to_owned())),
+        ("state", wanted.is_for_trouble().then(|| trouble.to_owned())),
         ("order", order.map(str::to_owned)),
+        ("sparkline", pings.map(|count| count.to_string())),
     ]);
     format!("targets?{filters}")
 }

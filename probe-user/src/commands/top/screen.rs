@@ -15,7 +15,7 @@ use ratatui::{
 
 use super::{
     overview, target,
-    view::TopView,
+    view::{TopMode, TopView},
     widgets::{fitted, short, style, without_behind},
 };
 use crate::commands::status::notes;
@@ -27,13 +27,16 @@ const HELP: &str = "
  Esc            back
  /              search hosts by a part of their name or address
  a              list all hosts, or only those in trouble
- s              sort: the worst first, the newest first, or as configured
+ s              sort in the next order, such as by rtt, jitter or loss
  f              hold the screen still, or follow again
  ?              these keys
  q              quit
 
- On the map, ! is down and not announced yet, and x has been down for over an hour.
- In the first line of a list, the cursor stays there. Elsewhere it stays on its host.";
+ rtt is the last round-trip time. jitter is the mean difference between
+ consecutive ones, also in ms. loss covers the last 60 pings; ░ is a lost one.
+ A group's median and p99 are over the rtt of its hosts.
+ On the map, ! is down and not announced yet; x has been down for over an hour.
+ The cursor follows its host, except in the first line of a list.";
 
 /// Draws the whole screen.
 pub fn draw(frame: &mut Frame<'_>, view: &TopView, now: SystemTime) {
@@ -42,12 +45,14 @@ pub fn draw(frame: &mut Frame<'_>, view: &TopView, now: SystemTime) {
         .as_ref()
         .map(|answer| notes(&answer.summary, &view.options));
     let notes = notes.unwrap_or_default();
+    let warning = view.recent_warning(now);
     let captions = captions(view, frame.area().width);
-    let [head, caption, below, body, foot] = Layout::vertical([
+    let [head, caption, below, body, notice, foot] = Layout::vertical([
         Constraint::Length(1),
         Constraint::Length(captions.len() as u16),
         Constraint::Length(notes.len() as u16),
         Constraint::Fill(1),
+        Constraint::Length(warning.is_some().into()),
         Constraint::Length(1),
     ])
     .areas(frame.area());
@@ -73,6 +78,12 @@ pub fn draw(frame: &mut Frame<'_>, view: &TopView, now: SystemTime) {
             format!("{error}\n\nTrying again each second.")
         });
         frame.render_widget(Paragraph::new(text).wrap(Wrap { trim: true }), body);
+    }
+    if let Some(text) = warning {
+        frame.render_widget(
+            fitted(format!(" warning: {text}").into(), notice.width).yellow(),
+            notice,
+        );
     }
     frame.render_widget(keys(view), foot);
 }
@@ -133,6 +144,8 @@ fn keys(view: &TopView) -> Line<'_> {
     }
     let keys = if view.query.opened.is_some() || view.has_help {
         " Esc back  f hold  ? help  q quit"
+    } else if view.mode == TopMode::Pings {
+        " ↑↓ choose  Enter open  / search  s sort  f hold  ? help  q quit with summary"
     } else {
         " Enter open  / search  a all  s sort  Tab next list  f hold  ? help  q quit"
     };

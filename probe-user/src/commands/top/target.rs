@@ -4,17 +4,21 @@ use heartprobe_web::api::{target::TargetDetail, targets::TargetSummary};
 use ratatui::{
     Frame,
     layout::{Constraint, Layout, Rect},
-    style::{Color, Stylize as _},
+    style::Stylize as _,
     text::{Line, Span},
-    widgets::{Paragraph, RenderDirection, Sparkline},
+    widgets::Paragraph,
 };
 
 use super::{
     answer::TopAnswer,
+    chart::{draw_rtts, milliseconds},
     overview::draw_events,
-    widgets::{fitted, rule, short, state, target_state},
+    widgets::{fitted, short, state, target_state},
 };
-use crate::commands::targets::{paging_sentence, why};
+use crate::commands::{
+    targets::{paging_sentence, why},
+    words,
+};
 
 /// The height of the chart, with its title.
 const CHART: u16 = 5;
@@ -53,7 +57,7 @@ pub fn draw(frame: &mut Frame<'_>, area: Rect, answer: &TopAnswer, detail: &Targ
     ])
     .areas(area);
     frame.render_widget(Paragraph::new(lines), facts);
-    draw_rtts(frame, chart, &detail.recent_rtt_seconds);
+    draw_rtts(frame, chart, "round-trip times", &detail.recent_rtt_seconds);
     draw_events(frame, events, answer, None);
 }
 
@@ -98,32 +102,12 @@ fn facts(target: &TargetSummary) -> Vec<(&'static str, String)> {
         ("labels", Some(labels)),
         ("pings", pings),
         ("round trip", Some(rtt)),
+        ("jitter", target.jitter_seconds.map(milliseconds)),
+        ("loss", target.loss.map(|loss| words::loss(Some(loss)))),
         ("worst path", path),
         ("load", Some(load)),
     ];
     let known =
         |(name, value): (_, Option<String>)| Some((name, value.filter(|value| !value.is_empty())?));
     facts.into_iter().filter_map(known).collect()
-}
-
-fn milliseconds(seconds: f64) -> String {
-    format!("{:.2} ms", seconds * 1e3)
-}
-
-/// Draws the round-trip times of the last pings, the newest on the right.
-fn draw_rtts(frame: &mut Frame<'_>, area: Rect, rtts: &[Option<f64>]) {
-    let shown = rtts.iter().rev().take(area.width.into());
-    let longest = shown.clone().flatten().copied().reduce(f64::max);
-    let title = longest.map_or("round-trip times".to_owned(), |longest| {
-        let longest = milliseconds(longest);
-        format!("round-trip times, up to {longest}; ░ is a missed ping")
-    });
-    let chart = Sparkline::default()
-        .data(shown.map(|rtt| rtt.map(|rtt| (rtt * 1e9) as u64)))
-        .direction(RenderDirection::RightToLeft)
-        .fg(Color::Green)
-        .absent_value_symbol("░")
-        .absent_value_style(Color::Red)
-        .block(rule(&title, false));
-    frame.render_widget(chart, area);
 }

@@ -11,9 +11,9 @@ use ratatui::{
 use serde_json::{Value, json};
 
 use super::{
-    answer::{TopAnswer, TopQuery},
+    answer::{TopAnswer, TopOrder, TopQuery},
     screen,
-    view::TopView,
+    view::{TopMode, TopView},
 };
 
 const NOW: SystemTime = SystemTime::UNIX_EPOCH;
@@ -59,6 +59,8 @@ fn answer(query: &TopQuery, targets: &[Value]) -> TopAnswer {
         targets: serde_json::from_value(json!({"targets": targets, "next": null})).unwrap(),
         events: serde_json::from_value(json!([event])).unwrap(),
         opened,
+        lists_outliers: false,
+        delays: None,
     }
 }
 
@@ -311,4 +313,91 @@ fn groups_that_do_not_fit_are_counted_and_can_be_reached() {
     );
     press(&mut view, &[KeyCode::BackTab, KeyCode::End]);
     assert!(screen(&view, 80, 24, NOW).contains("rack-9"));
+}
+
+/// Returns the view of a monitor that reports delays, with a healthy, an overloaded and a dead host.
+fn timed_view(mode: TopMode) -> TopView {
+    let mut targets = [("web-1", "up"), ("web-2", "overloaded"), ("web-3", "dead")]
+        .map(|(name, state)| target(name, state, 0));
+    for (target, cause) in targets
+        .iter_mut()
+        .zip(["answers in time", "its CPU is 99 % busy, above the limit"])
+    {
+        target["cause"] = cause.into();
+        target["sparkline"] = json!([0.0005, 0.001, null, 0.002, 0.0005]);
+        target["jitter_seconds"] = 0.001.into();
+        target["loss"] = 0.05.into();
+    }
+    targets[2]["rtt_seconds"] = Value::Null;
+    targets[2]["paging"] = json!({"state": "waiting", "reason": "why"});
+    let mut view = TopView::new("http://192.0.2.9:9862", "").in_mode(mode);
+    for _ in 0..2 {
+        let mut answer = answer(&view.query, &targets);
+        let group = json!({"group": "web", "answering": 2, "rtt_median_seconds": 0.0005, "rtt_p99_seconds": 0.12, "loss": 0.0004});
+        answer.delays.get_or_insert_default().groups =
+            serde_json::from_value(json!([group])).unwrap();
+        view.update(Ok(answer));
+    }
+    view
+}
+
+#[test]
+fn small_fleet_lists_all_hosts_with_their_times() {
+    insta::assert_snapshot!(screen(&timed_view(TopMode::Fleet), 80, 24, NOW));
+}
+
+#[test]
+fn one_liner_has_a_chart_and_says_nothing_of_paging() {
+    let view = timed_view(TopMode::Pings);
+    insta::assert_snapshot!(screen(&view, 80, 24, NOW));
+    for (width, height) in [(1, 1), (3, 2), (20, 5), (40, 12), (300, 100)] {
+        screen(&view, width, height, NOW);
+    }
+}
+
+#[test]
+fn times_displace_no_count_of_a_group() {
+    let mut view = timed_view(TopMode::Fleet);
+    let group = &mut view.answer.as_mut().unwrap().summary.groups[0];
+    for state in [
+        "up",
+        "overloaded",
+        "critical",
+        "dead",
+        "zombie",
+        "unknown",
+        "pending",
+    ] {
+        group.targets.insert(state.to_owned(), 123_456);
+    }
+    let seen = screen(&view, 80, 24, NOW);
+    let row = seen
+        .lines()
+        .find(|line| line.starts_with("\" web "))
+        .unwrap();
+    assert_eq!(row.matches("123456").count(), 7, "{seen}");
+}
+
+#[test]
+fn older_monitor_is_not_asked_for_new_orders() {
+    for (mut view, expected) in [
+        (view(&[]), TopOrder::Worst),
+        (timed_view(TopMode::Fleet), TopOrder::Rtt),
+    ] {
+        press(&mut view, &[KeyCode::Char('s'); 3]);
+        assert_eq!(view.query.order, expected);
+    }
+}
+
+#[test]
+fn warning_leaves_the_screen_until_another_comes() {
+    let mut view = timed_view(TopMode::Pings);
+    for (text, seconds, is_shown) in [("one", 0, true), ("one", 60, false), ("two", 61, true)] {
+        let now = NOW + Duration::from_secs(seconds);
+        view.set_warning(Some(text.to_owned()), now);
+        assert_eq!(
+            screen(&view, 80, 24, now).contains(&format!("warning: {text}")),
+            is_shown
+        );
+    }
 }

@@ -14,7 +14,7 @@ use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 
 use super::{
     answer::{TopAnswer, TopOrder, TopQuery},
-    widgets::novelty,
+    widgets::{is_well, novelty},
 };
 
 /// The lines of the list of groups. If there are more groups, the worst come first.
@@ -26,9 +26,28 @@ const PAGE: isize = 10;
 /// An answer that is older than this is marked: the monitor is asked each second.
 const FRESH: Duration = Duration::from_secs(5);
 
+/// How long a warning is shown. It is printed again when the screen closes.
+const WARNING_TIME: Duration = Duration::from_secs(10);
+
+/// A fleet of up to this many hosts is listed whole.
+const SMALL_FLEET: usize = 50;
+
+/// What the screen is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TopMode {
+    /// A monitor's fleet: trouble first, with incidents and events.
+    Fleet,
+    /// The hosts of `heartprobe run HOST...`: the living first. Nobody is paged for them, and a
+    /// network's unused addresses are no news.
+    Pings,
+}
+
 /// The state of the view.
 #[derive(Debug)]
 pub struct TopView {
+    pub mode: TopMode,
+    /// The last warning of a monitor in this process, and when it came.
+    warning: Option<(String, SystemTime)>,
     /// The address of the monitor.
     pub url: String,
     /// The options with which other commands ask it.
@@ -103,6 +122,8 @@ impl TopView {
     /// Begins without an answer of the monitor at this address, which other commands ask with these options.
     pub fn new(url: &str, options: &str) -> Self {
         Self {
+            mode: TopMode::Fleet,
+            warning: None,
             url: url.to_owned(),
             options: options.to_owned(),
             query: TopQuery::default(),
@@ -116,6 +137,25 @@ impl TopView {
             is_typing: false,
             has_help: false,
         }
+    }
+
+    pub fn in_mode(mut self, mode: TopMode) -> Self {
+        self.mode = mode;
+        if mode == TopMode::Pings {
+            (self.query.all, self.query.order) = (true, TopOrder::Answered);
+        }
+        self
+    }
+
+    pub fn set_warning(&mut self, text: Option<String>, now: SystemTime) {
+        if text.as_ref() != self.warning.as_ref().map(|(known, _)| known) {
+            self.warning = text.map(|text| (text, now));
+        }
+    }
+
+    pub fn recent_warning(&self, now: SystemTime) -> Option<&str> {
+        let (text, since) = self.warning.as_ref()?;
+        (now < *since + WARNING_TIME).then_some(text)
     }
 
     /// Returns how old the answer is, if there should be a newer one, or if the screen is held.
@@ -138,13 +178,19 @@ impl TopView {
         if self.is_held && last == Some(&answer.query) {
             return;
         }
+        if self.mode == TopMode::Pings {
+            remove_paging(&mut answer);
+        }
         sort_by_rank(&mut answer.summary.groups, |group| -in_trouble(group));
-        // In a list with healthy hosts, old deaths must not come last.
-        let query = &answer.query;
-        if query.order == TopOrder::Worst && !query.all && query.text.is_empty() {
+        if self.answer.is_none() && answer.delays.is_some() {
+            let hosts = answer.states.groups.iter().map(|group| group.states.len());
+            self.query.all |= (1..=SMALL_FLEET).contains(&hosts.sum::<usize>());
+        }
+        if answer.query.order == TopOrder::Worst {
             sort_by_rank(&mut answer.targets.targets, |target| {
                 match novelty(target) {
                     Novelty::Unannounced => 0,
+                    Novelty::Usual if !answer.query.is_for_trouble() && is_well(target) => 3,
                     Novelty::Usual => 1,
                     Novelty::Old => 2,
                 }
@@ -177,7 +223,8 @@ impl TopView {
             }
             KeyCode::Char('a') => self.query.all ^= true,
             KeyCode::Char('f') => self.is_held ^= true,
-            KeyCode::Char('s') => self.query.order = self.query.order.next(),
+            KeyCode::Char('s') => self.query.order = self.next_order(),
+            KeyCode::Tab | KeyCode::BackTab if self.mode == TopMode::Pings => {}
             KeyCode::Tab => self.list = self.list.next(),
             KeyCode::BackTab => self.list = self.list.next().next(),
             KeyCode::Up | KeyCode::Char('k') => self.move_cursor(-1),
@@ -191,6 +238,24 @@ impl TopView {
             _ => {}
         }
         ControlFlow::Continue(())
+    }
+
+    fn next_order(&self) -> TopOrder {
+        use TopOrder::{Answered, Configured, Jitter, Loss, Newest, Rtt, Worst};
+        let has_delays = self
+            .answer
+            .as_ref()
+            .is_some_and(|answer| answer.delays.is_some());
+        match self.query.order {
+            Worst if self.mode == TopMode::Pings => Answered,
+            Worst => Newest,
+            Newest => Configured,
+            Configured if !has_delays => Worst,
+            Configured | Answered => Rtt,
+            Rtt => Jitter,
+            Jitter => Loss,
+            Loss => Worst,
+        }
     }
 
     fn write(&mut self, key: KeyCode) {
@@ -268,6 +333,16 @@ impl TopView {
     }
 }
 
+/// Removes incidents and what they say about each host.
+fn remove_paging(answer: &mut TopAnswer) {
+    answer.summary.incidents.clear();
+    answer.summary.mass_failures.clear();
+    let opened = answer.opened.iter_mut().map(|opened| &mut opened.summary);
+    for target in answer.targets.targets.iter_mut().chain(opened) {
+        target.paging = None;
+    }
+}
+
 /// Returns how many billionths of a group's targets are not up, apart from those in maintenance.
 fn in_trouble(group: &GroupSummary) -> i128 {
     let states = State::ALL.into_iter();
@@ -285,16 +360,6 @@ impl TopList {
             Self::Groups => Self::Targets,
             Self::Targets => Self::Events,
             Self::Events => Self::Groups,
-        }
-    }
-}
-
-impl TopOrder {
-    fn next(self) -> Self {
-        match self {
-            Self::Worst => Self::Newest,
-            Self::Newest => Self::Configured,
-            Self::Configured => Self::Worst,
         }
     }
 }
