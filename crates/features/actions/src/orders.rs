@@ -21,8 +21,8 @@ const FIRST_RETRY: Duration = Duration::from_secs(1);
 /// The longest time between two attempts.
 const LONGEST_RETRY: Duration = Duration::from_mins(5);
 
-/// After so many attempts, which take some six hours, an order is given up. The start of an outage
-/// that goes on is the exception, if the order may be a page.
+/// After so many attempts, which take some six hours, an order is given up. A webhook may be a
+/// pager, so its start is retried for as long as the outage lasts.
 const MOST_ATTEMPTS: u32 = 100;
 
 /// The maximum number of attempts while another rule waits for these orders.
@@ -323,7 +323,7 @@ impl Orders {
         jitter: f64,
         now: Moment,
     ) -> OrderFate {
-        let is_hurried = self.is_hurried();
+        let may_page = self.receiver.is_some() && !self.is_hurried();
         let Some(scheduled) = self.all.get_mut(subject) else {
             return OrderFate::Done;
         };
@@ -343,8 +343,8 @@ impl Orders {
             Err(FailureKind::Partial) if is_start => Ok(()),
             result => result,
         };
-        let is_open_page = !is_hurried && scheduled.is_open_page(self.receiver);
         let waiting = &mut scheduled.orders.waiting;
+        let is_open_page = may_page && waiting.iter().all(|own| own.action == ActionPhase::Start);
         let is_outdated = std::mem::take(&mut scheduled.is_obsolete)
             || waiting.len() > self.depth
             || !self.delivers_all && waiting.len() > 1 && waiting[0].action == ActionPhase::Start;

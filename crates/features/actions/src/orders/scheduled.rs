@@ -101,13 +101,6 @@ impl ScheduledOrders {
             && receivers.is_some_and(|(accepted_by, receiver)| accepted_by != receiver)
     }
 
-    /// Returns whether the waiting orders notify somebody of an outage that has not ended.
-    pub fn is_open_page(&self, receiver: Option<ReceiverId>) -> bool {
-        let mut waiting = self.orders.waiting.iter();
-        (receiver.is_some() || self.orders.newest.incident.is_some())
-            && waiting.all(|order| order.action == ActionPhase::Start)
-    }
-
     /// Lets other monitors try a message that waits here.
     pub fn mark_failed(&mut self) {
         if !self.is_running && !self.orders.waiting.is_empty() {
