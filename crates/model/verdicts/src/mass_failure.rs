@@ -4,19 +4,27 @@
 //! Hosts are counted per interface, gateway and group. When a host dies, the hosts that recently fell silent are compared with each of
 //! these sets, and the best match becomes the suspect. The time of falling silent is stored per host, so the counts stay right when
 //! hosts leave the fleet or move within it.
+//!
+//! An update follows each batch of verdicts, so it looks only at the sets that have changed.
+
+mod counts;
+mod parts;
+mod ranking;
 
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap, btree_map::Entry},
+    collections::{BTreeMap, BTreeSet, HashMap},
     net::IpAddr,
 };
 
 use heartprobe_time::Moment;
 use probe_common::index::{InterfaceIndex, TargetIndex};
 
+use self::{
+    counts::{HostCounts, Step},
+    parts::Parts,
+    ranking::Ranking,
+};
 use super::{cause::Cause, verdict::State};
-
-/// Minimum number of hosts that answered before the failure. Among fewer, chance deaths would soon form a majority.
-const LEAST_HOSTS: u32 = 10;
 
 /// What is done about mass failures.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -40,7 +48,7 @@ pub struct MassFailurePolicy {
 }
 
 /// Something that hosts share. If two explain a failure equally well, the earlier variant wins.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum SharedPart {
     /// The gateway, and the interface that leads to it.
     Gateway(InterfaceIndex, IpAddr),
@@ -71,10 +79,6 @@ impl Location {
         let group = Some(SharedPart::Group(self.group));
         [interface, gateway, group].into_iter().flatten()
     }
-
-    fn has(&self, part: SharedPart) -> bool {
-        self.parts().any(|own| own == part)
-    }
 }
 
 /// Whether a host answers, as far as it matters here.
@@ -104,54 +108,6 @@ impl Reach {
     }
 }
 
-/// When a host fell silent, in steps of 67 ms, so that a million hosts need only a few entries.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Step(u32);
-
-impl Step {
-    const fn of(moment: Moment) -> Self {
-        Self((moment.0 >> 26) as u32)
-    }
-}
-
-/// The hosts of one location.
-#[derive(Debug, Default)]
-struct HostCounts {
-    answering: u32,
-    silent: u32,
-    /// The number of hosts that fell silent in each step. Hosts that never answered are not included.
-    stopped: BTreeMap<Step, u32>,
-}
-
-impl HostCounts {
-    fn add(&mut self, reach: Reach, stopped: Option<Step>) {
-        match reach {
-            Reach::New => {}
-            Reach::Answers => self.answering += 1,
-            Reach::Silent => self.silent += 1,
-        }
-        if let Some(step) = stopped {
-            *self.stopped.entry(step).or_default() += 1;
-        }
-    }
-
-    fn remove(&mut self, reach: Reach, stopped: Option<Step>) {
-        match reach {
-            Reach::New => {}
-            Reach::Answers => self.answering = self.answering.saturating_sub(1),
-            Reach::Silent => self.silent = self.silent.saturating_sub(1),
-        }
-        if let Some(step) = stopped
-            && let Entry::Occupied(mut count) = self.stopped.entry(step)
-        {
-            *count.get_mut() -= 1;
-            if *count.get() == 0 {
-                count.remove();
-            }
-        }
-    }
-}
-
 /// The suspected cause of a mass failure.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Suspect {
@@ -165,65 +121,18 @@ pub struct Suspect {
     pub since: Moment,
 }
 
-impl Suspect {
-    /// Recounts the hosts, and returns whether the failure continues. It ends only below half the threshold, so that a count near the
-    /// threshold does not start a new failure each time.
-    fn count(&mut self, locations: &HashMap<Location, HostCounts>) -> bool {
-        let mut part = PartCounts::default();
-        self.hosts = 0;
-        self.silent.clear();
-        for (location, counts) in locations {
-            if location.has(self.part) {
-                part.add(location, counts, self.since);
-                self.hosts += counts.answering + counts.silent;
-                *self.silent.entry(location.group).or_default() += counts.silent;
-            }
-        }
-        part.have_failed(2)
-    }
-}
-
-/// The hosts that share a part.
-#[derive(Debug, Default)]
-struct PartCounts {
-    answering: u32,
-    /// How many hosts fell silent during or after the failure's window.
-    stopped: u32,
-    threshold: u8,
-}
-
-impl PartCounts {
-    /// Adds the hosts of a location, for a failure that was noticed at `since`.
-    fn add(&mut self, location: &Location, counts: &HostCounts, since: Moment) {
-        let first = Step::of(since.saturating_sub(location.policy.window));
-        self.answering += counts.answering;
-        self.stopped += counts
-            .stopped
-            .range(first..)
-            .map(|(_, count)| count)
-            .sum::<u32>();
-        self.threshold = self.threshold.max(location.policy.threshold);
-    }
-
-    /// Returns whether there are enough hosts, and the silent ones, multiplied by `weight`, reach the threshold.
-    fn have_failed(&self, weight: u32) -> bool {
-        let answered = self.answering + self.stopped;
-        answered >= LEAST_HOSTS && reaches_percent(weight * self.stopped, answered, self.threshold)
-    }
-}
-
-/// Returns whether `some` is at least `percent` % of `all`.
-fn reaches_percent(some: u32, all: u32, percent: u8) -> bool {
-    u64::from(some) * 100 >= u64::from(all) * u64::from(percent)
-}
-
 /// Finds mass failures.
 #[derive(Debug, Default)]
 pub struct MassFailures {
-    locations: HashMap<Location, HostCounts>,
+    parts: Parts,
     /// When each silent host stopped answering.
     stopped: HashMap<TargetIndex, Step>,
     suspects: Vec<Suspect>,
+    /// An ascending serial number for each suspect. Unlike its index, it outlasts other suspects.
+    serials: Vec<u64>,
+    serial_of: HashMap<SharedPart, u64>,
+    /// The indexes of the suspects whose hosts have changed since the last update.
+    changed: BTreeSet<usize>,
 }
 
 impl MassFailures {
@@ -234,8 +143,14 @@ impl MassFailures {
 
     /// Returns the index in [`Self::suspects`] of the suspect that covers a location.
     pub fn suspect_at(&self, location: &Location) -> Option<usize> {
-        let mut suspects = self.suspects.iter();
-        suspects.position(|suspect| location.has(suspect.part))
+        location
+            .parts()
+            .filter_map(|part| self.index_of(part))
+            .min()
+    }
+
+    fn index_of(&self, part: SharedPart) -> Option<usize> {
+        self.serials.binary_search(self.serial_of.get(&part)?).ok()
     }
 
     /// Returns whether a death at `now` belongs to the mass failure at its location. Deaths after the failure's window have their own
@@ -248,43 +163,55 @@ impl MassFailures {
     /// Recounts all hosts after the fleet or its routes have changed.
     pub fn recount(&mut self, hosts: impl Iterator<Item = (TargetIndex, Location, Reach)>) {
         let before = std::mem::take(&mut self.stopped);
-        self.locations.clear();
+        let mut locations = HashMap::new();
         for (host, location, reach) in hosts {
             let stopped = match reach {
                 Reach::Silent => before.get(&host).copied(),
                 Reach::New | Reach::Answers => None,
             };
-            let counts = self.locations.entry(location).or_default();
+            let counts = locations
+                .entry(location)
+                .or_insert_with(HostCounts::of_location);
             counts.add(reach, stopped);
             self.stopped.extend(stopped.map(|step| (host, step)));
         }
+        self.parts = Parts::new(locations);
+        for suspect in &mut self.suspects {
+            self.parts.set_suspected(suspect.part, true);
+            suspect.silent = self.parts.silent_by_group(suspect.part);
+        }
+        self.changed = (0..self.suspects.len()).collect();
     }
 
     /// Moves a host that has joined or left the fleet, or changed within it. `None` is no location.
     pub fn relocate(&mut self, host: TargetIndex, [from, to]: [Option<Location>; 2], reach: Reach) {
         let stopped = self.stopped.remove(&host);
+        let (counted, absent) = ((reach, stopped), (Reach::New, None));
         if let Some(location) = from {
-            self.locations
-                .entry(location)
-                .or_default()
-                .remove(reach, stopped);
+            self.replace(&location, [counted, absent]);
         }
         if let Some(location) = to {
-            self.locations
-                .entry(location)
-                .or_default()
-                .add(reach, stopped);
+            self.replace(&location, [absent, counted]);
             self.stopped.extend(stopped.map(|step| (host, step)));
         }
         // The threshold of an empty location must not count for the others.
-        if let Some(location) = from
-            && let HostCounts {
-                answering: 0,
-                silent: 0,
-                ..
-            } = self.locations[&location]
-        {
-            self.locations.remove(&location);
+        if let Some(location) = from {
+            self.parts.remove_if_empty(&location);
+        }
+    }
+
+    /// Changes how one host counts at a location.
+    fn replace(&mut self, location: &Location, change: [(Reach, Option<Step>); 2]) {
+        let [before, after] = self.parts.replace(location, change);
+        for part in location.parts() {
+            if let Some(index) = self.index_of(part) {
+                let silent = self.suspects[index]
+                    .silent
+                    .entry(location.group)
+                    .or_default();
+                *silent = *silent + after - before;
+                self.changed.insert(index);
+            }
         }
     }
 
@@ -297,16 +224,11 @@ impl MassFailures {
 
     /// Restores the mass failures of an earlier run. `since` returns when a part became a suspect, if it was one.
     pub fn resume(&mut self, since: impl Fn(SharedPart) -> Option<Moment>) {
-        let parts: BTreeSet<_> = self.locations.keys().flat_map(Location::parts).collect();
-        let suspects = parts.into_iter().filter_map(|part| {
-            Some(Suspect {
-                part,
-                hosts: 0,
-                silent: BTreeMap::new(),
-                since: since(part)?,
-            })
-        });
-        self.suspects.extend(suspects);
+        for part in self.parts.unsuspected() {
+            if let Some(since) = since(part) {
+                self.add_suspect(part, since);
+            }
+        }
     }
 
     /// Notes a new verdict on a host at `now`.
@@ -320,52 +242,82 @@ impl MassFailures {
         if from == to {
             return;
         }
-        let counts = self.locations.entry(location).or_default();
-        counts.remove(from, self.stopped.remove(&host));
+        let before = self.stopped.remove(&host);
         let stopped = (from == Reach::Answers && to == Reach::Silent).then(|| Step::of(now));
-        counts.add(to, stopped);
+        self.replace(&location, [(from, before), (to, stopped)]);
         self.stopped.extend(stopped.map(|step| (host, step)));
     }
 
     /// Updates the suspects at `now`. New suspects are sought only after a death, by which time the other hosts of the failure have
     /// been noticed too.
     pub fn update(&mut self, has_died: bool, now: Moment) {
-        while has_died && let Some(suspect) = self.next_suspect(now) {
-            self.suspects.push(suspect);
+        if has_died {
+            self.search(now);
         }
-        let locations = &self.locations;
-        self.suspects.retain_mut(|suspect| suspect.count(locations));
+        self.review_changed();
     }
 
-    /// Returns the best suspect for the hosts that fell silent recently and are not explained yet.
-    fn next_suspect(&self, now: Moment) -> Option<Suspect> {
-        let mut parts: BTreeMap<SharedPart, PartCounts> = BTreeMap::new();
-        let mut all = PartCounts::default();
-        for (location, counts) in &self.locations {
-            if self.suspect_at(location).is_some() {
-                continue;
+    /// Adds the best suspect for the unexplained hosts, until no further part has failed.
+    fn search(&mut self, now: Moment) {
+        let (mut ranking, mut checked) = (Ranking::default(), Vec::new());
+        loop {
+            for part in self.parts.take_candidates() {
+                ranking.set(part, self.parts.unexplained(part, now));
+                checked.push(part);
             }
-            all.add(location, counts, now);
-            for part in location.parts() {
-                parts.entry(part).or_default().add(location, counts, now);
-            }
+            let Some(best) = ranking.best(self.parts.unexplained_stopped(now)) else {
+                break;
+            };
+            self.add_suspect(best, now);
         }
-        // Maximise the Jaccard index of the hosts that share the part and the hosts that fell silent.
-        let is_better = |new: &PartCounts, best: &PartCounts| {
-            let either = |counts: &PartCounts| u64::from(all.stopped) + u64::from(counts.answering);
-            u64::from(new.stopped) * either(best) > u64::from(best.stopped) * either(new)
-        };
-        let failed = parts.iter().filter(|(_, counts)| counts.have_failed(1));
-        let (&part, _) =
-            failed.reduce(|best, new| if is_better(new.1, best.1) { new } else { best })?;
-        Some(Suspect {
+        self.parts.keep_candidates(checked);
+    }
+
+    fn add_suspect(&mut self, part: SharedPart, since: Moment) {
+        let serial = self.serials.last().map_or(0, |last| last + 1);
+        self.serials.push(serial);
+        self.serial_of.insert(part, serial);
+        self.changed.insert(self.suspects.len());
+        self.parts.set_suspected(part, true);
+        self.suspects.push(Suspect {
             part,
             hosts: 0,
-            silent: BTreeMap::new(),
-            since: now,
-        })
+            silent: self.parts.silent_by_group(part),
+            since,
+        });
+    }
+
+    /// Ends the failures that are over. A failure ends only below half the threshold, so that a
+    /// count near the threshold does not start a new failure each time.
+    fn review_changed(&mut self) {
+        let mut ended = Vec::new();
+        for index in std::mem::take(&mut self.changed) {
+            let suspect = &mut self.suspects[index];
+            let counts = self.parts.all(suspect.part, suspect.since);
+            suspect.hosts = counts.answering + counts.silent;
+            if !counts.have_failed(2) {
+                self.parts.set_suspected(suspect.part, false);
+                self.serial_of.remove(&suspect.part);
+                ended.push(index);
+            }
+        }
+        if !ended.is_empty() {
+            remove_all(&mut self.suspects, &ended);
+            remove_all(&mut self.serials, &ended);
+        }
     }
 }
 
+/// Removes the items at these ascending indexes.
+fn remove_all<T>(items: &mut Vec<T>, indexes: &[usize]) {
+    let (mut indexes, mut seen) = (indexes.iter().peekable(), 0);
+    items.retain(|_| {
+        seen += 1;
+        indexes.next_if(|&&index| index < seen).is_none()
+    });
+}
+
+#[cfg(test)]
+mod reference_tests;
 #[cfg(test)]
 mod tests;

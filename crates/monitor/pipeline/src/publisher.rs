@@ -157,6 +157,7 @@ impl Publisher {
                 Ok(PublisherMessage::End) | Err(mpsc::RecvTimeoutError::Disconnected) => return,
             }
             let now = clock::monotonic();
+            self.suspects.publish(&self.live, &self.fleet, now);
             if u128::from(now.since(self.settled)) >= SETTLE_INTERVAL.as_nanos() {
                 self.settled = now;
                 self.settle(now);

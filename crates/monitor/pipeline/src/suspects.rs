@@ -1,6 +1,6 @@
 //! Detects mass failures in the verdicts, and publishes and logs them.
 
-use std::sync::Arc;
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use heartprobe_fleet::Fleet;
 use heartprobe_live::{
@@ -9,6 +9,7 @@ use heartprobe_live::{
     snapshot::Live,
 };
 use heartprobe_net::network::Network;
+use heartprobe_os::clock;
 use heartprobe_time::Moment;
 use heartprobe_verdicts::{
     cause::Cause,
@@ -17,6 +18,11 @@ use heartprobe_verdicts::{
 };
 use probe_common::index::{InterfaceIndex, TargetIndex};
 
+/// Failures that span more groups than this are published only once in [`PUBLISH_INTERVAL`].
+/// Listing them after each batch of verdicts would delay the next batch.
+const MANY_GROUPS: usize = 100;
+const PUBLISH_INTERVAL: Duration = Duration::from_secs(1);
+
 /// Tracks what silent hosts have in common. Hosts are counted lazily, when the first one falls silent, because most changes of
 /// the fleet or the network happen while all are up.
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
@@ -24,8 +30,10 @@ use probe_common::index::{InterfaceIndex, TargetIndex};
 pub(super) struct Suspects {
     surroundings: Surroundings,
     failures: MassFailures,
-    /// Each failure in a sentence.
-    sentences: Vec<Arc<str>>,
+    /// The descriptions that were needed since the last search, by the index of the suspect.
+    sentences: HashMap<usize, Arc<str>>,
+    is_unpublished: bool,
+    next_publication: Moment,
     is_counted: bool,
     /// Whether maintenance was checked since the last [`Self::update`].
     is_current: bool,
@@ -89,11 +97,10 @@ impl Suspects {
         self.is_counted = false;
         self.count(live, fleet);
         let before = live.published.mass_failures.load();
+        let before = by_name(&before);
         self.failures.resume(|part| {
             let (scope, name) = name(part, &self.surroundings.network, fleet);
-            let mut before = before.iter();
-            let same = before.find(|known| known.scope == scope && known.name == name);
-            same.map(|known| known.since)
+            before.get(&(scope.name(), &*name)).copied()
         });
         self.conclude(live, fleet);
     }
@@ -120,11 +127,10 @@ impl Suspects {
         self.now = now;
     }
 
-    /// Returns the mass failure that a target is silent with, in a sentence.
-    pub(super) fn explain(&self, fleet: &Fleet, target: TargetIndex) -> Option<Arc<str>> {
-        let location = self.surroundings.locate(fleet, target)?;
-        let suspect = self.failures.suspect_at(&location)?;
-        self.sentences.get(suspect).cloned()
+    /// Returns whether a mass failure covers a target.
+    pub(super) fn covers(&self, fleet: &Fleet, target: TargetIndex) -> bool {
+        let location = self.surroundings.locate(fleet, target);
+        location.is_some_and(|location| self.failures.suspect_at(&location).is_some())
     }
 
     /// Returns the description of the mass failure that explains a target's death. The first death in a batch of verdicts
@@ -141,7 +147,16 @@ impl Suspects {
         }
         let location = self.surroundings.locate(fleet, target)?;
         let is_part = self.failures.explain_death(&location, self.now);
-        self.explain(fleet, target).filter(|_| is_part)
+        let index = self.failures.suspect_at(&location).filter(|_| is_part)?;
+        let sentence = self.sentences.entry(index).or_insert_with(|| {
+            let suspect = &self.failures.suspects()[index];
+            // The sentence names no groups.
+            let silent = vec![(String::new(), suspect.silent.values().sum())];
+            describe(suspect, silent, &self.surroundings.network, fleet)
+                .to_string()
+                .into()
+        });
+        Some(sentence.clone())
     }
 
     /// Looks for mass failures after some verdicts or another change, and shows and logs them.
@@ -163,29 +178,36 @@ impl Suspects {
     fn conclude(&mut self, live: &Live, fleet: &Arc<Fleet>) {
         let has_died = std::mem::take(&mut self.has_died);
         self.failures.update(has_died, self.now);
-        let suspects = self.failures.suspects().iter();
-        let failures: Vec<_> = suspects
-            .map(|suspect| describe(suspect, &self.surroundings.network, fleet))
-            .collect();
-        let sentences = failures.iter().map(|failure| failure.to_string().into());
-        self.sentences = sentences.collect();
-        let before = live
-            .published
-            .mass_failures
-            .swap(Arc::new(failures.clone()));
-        let is_in = |list: &[MassFailure], failure: &MassFailure| {
-            let same =
-                |known: &MassFailure| (known.scope, &known.name) == (failure.scope, &failure.name);
-            list.iter().any(same)
-        };
-        for failure in failures.iter().filter(|new| !is_in(&before, new)) {
+        self.sentences.clear();
+        self.is_unpublished = true;
+        self.publish(live, fleet, clock::monotonic());
+    }
+
+    /// Shows and logs the result of the last search, if that is due at `now`.
+    pub(super) fn publish(&mut self, live: &Live, fleet: &Fleet, now: Moment) {
+        if !self.is_unpublished || now < self.next_publication {
+            return;
+        }
+        self.is_unpublished = false;
+        let suspects = self.failures.suspects();
+        if suspects.iter().map(|one| one.silent.len()).sum::<usize>() > MANY_GROUPS {
+            self.next_publication = now + PUBLISH_INTERVAL;
+        }
+        let failures = suspects.iter().map(|suspect| {
+            let silent = suspect.silent.iter().filter(|(_, count)| **count > 0);
+            let silent = silent.map(|(&number, &count)| (group(number, fleet), count));
+            describe(suspect, silent.collect(), &self.surroundings.network, fleet)
+        });
+        let failures = Arc::new(failures.collect::<Vec<_>>());
+        let before = live.published.mass_failures.swap(failures.clone());
+        for failure in only_in(&failures, &before) {
             tracing::warn!(
                 scope = failure.scope.name(),
                 name = failure.name,
                 "{failure}"
             );
         }
-        for ended in before.iter().filter(|old| !is_in(&failures, old)) {
+        for ended in only_in(&before, &failures) {
             let (scope, name) = (ended.scope.name(), &ended.name);
             tracing::info!(scope, name, "{scope} {name}: the mass failure is over");
         }
@@ -247,18 +269,39 @@ fn name(part: SharedPart, network: &Network, fleet: &Fleet) -> (FailureScope, St
     }
 }
 
-fn describe(suspect: &Suspect, network: &Network, fleet: &Fleet) -> MassFailure {
+fn describe(
+    suspect: &Suspect,
+    silent: Vec<(String, u32)>,
+    network: &Network,
+    fleet: &Fleet,
+) -> MassFailure {
     let (scope, name) = name(suspect.part, network, fleet);
-    let silent = suspect.silent.iter().filter(|(_, count)| **count > 0);
     MassFailure {
         scope,
         name,
         hosts: suspect.hosts,
-        silent: silent
-            .map(|(&number, &count)| (group(number, fleet), count))
-            .collect(),
+        silent,
         since: suspect.since,
     }
+}
+
+/// Returns when each failure was noticed, by its scope and name.
+fn by_name(failures: &[MassFailure]) -> HashMap<(&str, &str), Moment> {
+    failures
+        .iter()
+        .map(|one| ((one.scope.name(), &*one.name), one.since))
+        .collect()
+}
+
+/// Returns the failures that are among `these` and not among `others`.
+fn only_in<'a>(
+    these: &'a [MassFailure],
+    others: &'a [MassFailure],
+) -> impl Iterator<Item = &'a MassFailure> {
+    let others = by_name(others);
+    these
+        .iter()
+        .filter(move |one| !others.contains_key(&(one.scope.name(), &*one.name)))
 }
 
 fn group(number: u32, fleet: &Fleet) -> String {

@@ -58,8 +58,7 @@ impl Publisher {
         let mut deferred = std::mem::take(&mut self.deferred);
         let due = deferred.extract_if(|&number, death| {
             let host = self.silent_host(number);
-            let failure = host.and_then(|target| self.suspects.explain(&self.fleet, target));
-            if failure.is_some() {
+            if host.is_some_and(|target| self.suspects.covers(&self.fleet, target)) {
                 death.over = None;
                 return false;
             }

@@ -312,6 +312,39 @@ fn mass_failure_is_shown_once_its_first_host_is_dead() {
 }
 
 #[test]
+fn failures_of_many_groups_are_not_listed_anew_for_each_verdict() {
+    let mut fleet = Fleet::clone(&fleet((0..2_000).map(|host| Some(host.to_string()))));
+    fleet.groups = (0..200)
+        .map(|group| Group::named(&group.to_string()))
+        .collect();
+    fleet.classes = (0..200)
+        .map(|group| Class {
+            group,
+            ..Class::default()
+        })
+        .collect();
+    for host in 0..2_000 {
+        fleet.targets[host].as_mut().unwrap().class.0 = host as u16 / 10;
+    }
+    let mut publisher = publisher(2_000);
+    publisher.publish(vec![Report::Fleet(Arc::new(fleet))]);
+    publisher.publish(opinions(0..2_000, State::Up, 1));
+    publisher.publish(opinions(0..2_000, State::Dead, 2));
+    let start = clock::monotonic();
+    let shown_after = |own: &mut Publisher, hours| {
+        own.suspects
+            .publish(&own.live, &own.fleet, start + Duration::from_hours(hours));
+        own.live.published.mass_failures.load().len()
+    };
+    assert_eq!(shown_after(&mut publisher, 0), 200);
+    publisher.publish(opinions(0..10, State::Up, 3));
+    assert_eq!(shown_after(&mut publisher, 1), 199);
+    publisher.publish(opinions(10..2_000, State::Up, 4));
+    assert_eq!(shown_after(&mut publisher, 1), 199);
+    assert_eq!(shown_after(&mut publisher, 2), 0);
+}
+
+#[test]
 fn mass_failure_outlives_a_restart() {
     let mut before = publisher(20);
     before.publish(vec![hosts(20, MassFailureMode::Tell)]);
