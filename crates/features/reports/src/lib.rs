@@ -6,6 +6,7 @@ mod costs;
 mod query;
 mod rows;
 mod sums;
+mod targets;
 mod types;
 
 use std::{path::Path, sync::Arc};

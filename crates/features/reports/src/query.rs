@@ -51,6 +51,14 @@ pub(super) struct Period {
 }
 
 impl ReportQuery {
+    /// Returns a function that says whether the report depends on a label.
+    pub fn label_filter(&self) -> impl Fn(&str) -> bool + use<> {
+        let (by, selector) = (self.by.clone(), self.label.clone());
+        move |name| {
+            by.as_deref() == Some(name) || selector.as_ref().is_some_and(|own| own.uses_label(name))
+        }
+    }
+
     /// Checks the question at `now`, and returns its period.
     pub fn period(&self, now: u64) -> Result<Period, String> {
         if self

@@ -4,7 +4,7 @@ use std::{
     borrow::Cow,
     cell::LazyCell,
     cmp::Reverse,
-    collections::{BTreeMap, BTreeSet, HashSet},
+    collections::{BTreeMap, BTreeSet},
     io,
     ops::Range,
     path::Path,
@@ -25,6 +25,7 @@ use probe_common::index::TargetIndex;
 use super::{
     costs::costliest,
     query::{Period, ReportQuery},
+    targets::TargetSums,
     types::{
         AvailabilityReport, FleetReport, GroupAvailability, TargetAvailability, ZoneAvailability,
     },
@@ -67,8 +68,7 @@ struct Sums<'a> {
     total: Sum,
     groups: BTreeMap<&'a str, Sum>,
     zones: BTreeMap<Cow<'a, str>, Sum>,
-    /// The sum for one target, and the numbers of all targets that have this sum.
-    targets: Vec<(Sum, Vec<u32>)>,
+    targets: TargetSums,
 }
 
 impl<'a> Sums<'a> {
@@ -150,43 +150,8 @@ impl<'a> Sums<'a> {
                 }
             }
         }
-        self.targets.push((one, targets));
+        self.targets.add(targets, one.availability, one.current > 0);
     }
-}
-
-/// Returns the rows of targets: those that were down for longest first, then the others in the order of the fleet. Each row is made
-/// only when it is taken.
-fn target_rows(
-    cohorts: Vec<(AvailabilityReport, Vec<u32>)>,
-    numbers: TargetNumbers,
-) -> impl Iterator<Item = TargetAvailability> + Send + 'static {
-    let (mut down, mut others) = (Vec::new(), vec![None; numbers.len()]);
-    let mut rows = Vec::new();
-    for (place, (row, targets)) in (0_u32..).zip(cohorts) {
-        if row.down_seconds > 0.0 {
-            down.extend(targets.into_iter().map(|number| (number, place)));
-        } else {
-            for number in targets {
-                others[number as usize] = Some(place);
-            }
-        }
-        rows.push(row);
-    }
-    let seconds = |place: u32| rows[place as usize].down_seconds;
-    down.sort_unstable_by(|one, other| {
-        seconds(other.1)
-            .total_cmp(&seconds(one.1))
-            .then(one.cmp(other))
-    });
-    let others = (0..)
-        .zip(others)
-        .filter_map(|(number, place)| Some((number, place?)));
-    down.into_iter()
-        .chain(others)
-        .map(move |(number, place)| TargetAvailability {
-            id: numbers.id(number),
-            availability: rows[place as usize].clone(),
-        })
 }
 
 /// Builds the report, which ranks `outages` by cost. The rows of targets come separately, so that CSV can stream them.
@@ -202,7 +167,8 @@ pub(super) fn make(
     impl Iterator<Item = TargetAvailability> + Send + use<>,
 )> {
     let snapshot = live.snapshot();
-    let history = FleetHistory::read(folder, &snapshot, &period.time, now)?;
+    let history =
+        FleetHistory::read_with_labels(folder, &snapshot, &period.time, now, query.label_filter())?;
     let mut sums = Sums::default();
     for cohort in history.cohorts(&snapshot) {
         sums.select(cohort, query, history.numbers());
@@ -244,8 +210,6 @@ pub(super) fn make(
             .unwrap_or(1.0)
             .total_cmp(&other.availability.share().unwrap_or(1.0))
     });
-    let down = targets.iter().filter(|(one, _)| one.availability.down > 0);
-    let down: HashSet<_> = down.flat_map(|(_, targets)| targets).copied().collect();
     let time = |time| calendar::format(time, &calendar::TimeZone::UTC, "%Y-%m-%dT%H:%M:%SZ");
     let archive = live.incidents.folder.get();
     let archive = archive.map(|folder| archive::damage_since(folder, period.time.start));
@@ -282,14 +246,11 @@ pub(super) fn make(
                 availability: row(sum),
             })
             .collect(),
-        incidents: costliest(outages, &down, &history),
+        incidents: costliest(outages, &targets.down(), &history),
         targets: Vec::new(),
     };
-    let targets = targets
-        .into_iter()
-        .map(|(one, targets)| (row(one), targets));
-    let targets = targets.collect();
-    Ok((report, target_rows(targets, history.into_numbers())))
+    let rows = targets.into_rows(history, period.remaining, query.objective);
+    Ok((report, rows))
 }
 
 /// Describes the time that counts twice because the clock was set back; `None` if there is none.

@@ -98,6 +98,13 @@ pub(crate) fn label_of<'a>(
 }
 
 impl LabelMatchers {
+    /// Returns whether any condition is about this label.
+    pub fn uses_label(&self, name: &str) -> bool {
+        self.conditions
+            .iter()
+            .any(|condition| *condition.name == *name)
+    }
+
     /// Returns whether all conditions hold for a host with this address and these labels. A label that does not exist is empty.
     ///
     /// The work of all calls together is limited, and beyond the limit no host matches. Call [`Self::check`] after the last host.

@@ -5,6 +5,7 @@ mod lapses;
 use std::ops::{AddAssign, Range};
 
 use heartprobe_time::time_set::{TimeSet, overlap};
+use serde::{Deserialize, Serialize};
 
 use self::lapses::Lapse;
 pub use self::lapses::LapseKind;
@@ -108,7 +109,7 @@ pub struct StateChange {
 }
 
 /// What a target was while it was not up.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 enum Condition {
     Down {
         outage: u32,
@@ -120,7 +121,7 @@ enum Condition {
 }
 
 /// The history of one target. Methods with a `gaps` argument take all gaps in the record so far, in order; the first gap begins at 0.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct StateTimeline {
     /// The periods in which the target was not up.
     stretches: Vec<(Range<u64>, Condition)>,

@@ -3,6 +3,7 @@
 
 mod departures;
 pub(super) mod outages;
+mod timelines;
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -22,10 +23,13 @@ use heartprobe_verdicts::{
 };
 use probe_common::index::TargetIndex;
 
-use self::departures::{Departure, LINGER};
+use self::{
+    departures::{Departure, LINGER},
+    timelines::Timelines,
+};
 use super::{
     cause::CauseKind,
-    cohorts::{Cohort, SpanIndex, TargetPeriod, WholeFleet},
+    cohorts::{Cohort, LabelFilter, SpanIndex, TargetPeriod, WholeFleet},
     copies::{self, CopyFile},
     epochs::Epochs,
     files::{DatedFile, STALE, dated_files},
@@ -54,8 +58,7 @@ pub struct FleetHistory {
     recorded: TimeSet,
     coverage: Coverage,
     numbers: TargetNumbers,
-    /// The timelines of the targets that have events, by target number.
-    timelines: HashMap<u32, StateTimeline>,
+    timelines: Timelines,
     causes: Vec<Box<str>>,
     cause_numbers: HashMap<Box<str>, u32>,
     /// For each cause, when the dead parent that it names was in maintenance.
@@ -86,6 +89,18 @@ impl FleetHistory {
         window: &Range<u64>,
         now: u64,
     ) -> io::Result<Self> {
+        Self::read_with_labels(folder, snapshot, window, now, |_| true)
+    }
+
+    /// Works like [`Self::read`], but past periods have only the labels whose name `is_needed`. A
+    /// label that is unique to each host takes more memory than all else that is known of it.
+    pub fn read_with_labels(
+        folder: &Path,
+        snapshot: &Snapshot<'_>,
+        window: &Range<u64>,
+        now: u64,
+        is_needed: impl Fn(&str) -> bool + Send + Sync + 'static,
+    ) -> io::Result<Self> {
         let board = &snapshot.live.extensions.board::<crate::HistoryBoard>();
         let (has_begun, files) = (board.has_begun.load(Relaxed), dated_files(folder)?);
         let Some(last) = files.last() else {
@@ -103,14 +118,14 @@ impl FleetHistory {
             recorded: TimeSet::default(),
             coverage: Coverage::default(),
             numbers: TargetNumbers::new(whole.fleet.clone()),
-            timelines: HashMap::new(),
+            timelines: Timelines::default(),
             causes: vec![departures::CAUSE.into()],
             departures: HashMap::new(),
             hidden: HashMap::new(),
             resting: HashMap::new(),
             cause_numbers: HashMap::new(),
             planned: Vec::new(),
-            spans: SpanIndex::default(),
+            spans: SpanIndex::new(LabelFilter(Box::new(is_needed))),
             members: board.membership.load_full(),
             damage: Vec::new(),
             whole,
@@ -134,6 +149,7 @@ impl FleetHistory {
         }
         splice.finish();
         history.take(&mut splice)?;
+        history.resting = HashMap::new();
         let complete = history.read_roster(
             &roster::folder(folder),
             snapshot,
@@ -260,7 +276,7 @@ impl FleetHistory {
                 });
         }
         let number = self.numbers.of_event(&event.group, &event.target);
-        let timeline = self.timelines.entry(number).or_default();
+        let timeline = self.timelines.get_mut(number);
         let left = event
             .from
             .is_none()
@@ -302,6 +318,9 @@ impl FleetHistory {
         } else if is_discovered {
             timeline.begin_boot();
         }
+        if to.is_none() {
+            self.timelines.pack(number);
+        }
     }
 
     /// Reads the spans that reach beyond `since`. Returns from when on the roster is complete.
@@ -327,23 +346,34 @@ impl FleetHistory {
                 .into_iter()
                 .chain(maintenance.open_spans(&update.membership)),
         );
-        let journal = Journal::read(folder, since)?;
+        let journal = Journal::visit(folder, since, |span| {
+            self.spans.add(span, &mut self.numbers)
+        })?;
         self.damage.extend(journal.damage);
-        for span in journal.ended.into_iter().chain(latest) {
+        for span in latest {
             self.spans.add(span, &mut self.numbers);
         }
         self.add_removed_before_roster();
-        let of_parent = |cause: &str| {
-            let parents = CauseKind::of(cause)
-                .dead_parent()
-                .into_iter()
-                .flat_map(|name| self.numbers.named(name));
-            parents
-                .flat_map(|parent| self.spans.timed_maintenance(parent))
-                .collect()
-        };
-        self.planned = self.causes.iter().map(|cause| of_parent(cause)).collect();
+        self.planned = self.maintenance_of_parents();
         Ok(journal.complete)
+    }
+
+    /// Returns for each cause when the dead parent that it names was in maintenance.
+    fn maintenance_of_parents(&self) -> Vec<TimeSet> {
+        let parents = || {
+            self.causes
+                .iter()
+                .map(|cause| CauseKind::of(cause).dead_parent())
+        };
+        let mut windows: HashMap<_, _> = parents().map(|name| (name, Vec::new())).collect();
+        for (name, number) in self.numbers.known() {
+            if let Some(windows) = windows.get_mut(&Some(name)) {
+                windows.extend(self.spans.timed_maintenance(number));
+            }
+        }
+        parents()
+            .map(|name| windows[&name].iter().cloned().collect())
+            .collect()
     }
 
     /// Returns until when the roster lists a target; `None`: it never does.
@@ -355,10 +385,11 @@ impl FleetHistory {
 
     /// Adds the targets that only events know of.
     fn add_removed_before_roster(&mut self) {
-        for (&number, timeline) in &self.timelines {
+        for number in self.timelines.numbers() {
             if self.member_until(number).is_some() {
                 continue;
             }
+            let timeline = self.timelines.get(number);
             // Without an event of its removal, it left while the monitor was stopped.
             let mut stops = self.gaps.iter().map(|gap| gap.start);
             let stopped = || stops.find(|&start| start >= timeline.last_change());
@@ -379,7 +410,7 @@ impl FleetHistory {
     /// Returns the timeline of a target whose state is now `state`, and when it was in maintenance. A target that is cut off by a
     /// parent in a timed window is in maintenance, too.
     fn timeline_of(&self, number: u32, state: State) -> (StateTimeline, TimeSet) {
-        let mut timeline = self.timelines.get(&number).cloned().unwrap_or_default();
+        let mut timeline = self.timelines.get(number);
         timeline.end(state, self.now, &self.gaps);
         if let Some(hidden) = self.hidden.get(&number) {
             timeline.count_as_down(hidden, 0);
@@ -449,8 +480,7 @@ impl FleetHistory {
     /// Returns each set of targets with the same past, and their state now.
     fn alike_targets(&self, snapshot: &Snapshot<'_>) -> impl Iterator<Item = (State, Vec<u32>)> {
         let mut has_events = vec![false; self.numbers.len()];
-        let mut eventful: Vec<_> = self.timelines.keys().copied().collect();
-        eventful.sort_unstable();
+        let eventful = self.timelines.numbers();
         for &number in &eventful {
             has_events[number as usize] = true;
         }

@@ -3,6 +3,8 @@
 
 use std::{
     collections::{BTreeMap, HashMap},
+    fmt,
+    hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher},
     ops::Range,
     sync::Arc,
 };
@@ -14,6 +16,7 @@ use heartprobe_verdicts::{availability::Availability, verdict::State};
 use probe_common::index::TargetIndex;
 
 use super::{
+    interner::Interner,
     journal::{Span, SpanKind},
     names::TargetNumbers,
     roster::{Membership, UNTIL_UP},
@@ -63,14 +66,19 @@ impl<'a> Labels<'a> {
             Self::Current(fleet, target) => fleet.label_of(target, name),
         }
     }
+}
 
-    fn equals(self, other: Self) -> bool {
-        let all = |labels: Self| match labels {
-            Self::Past(_, labels) => labels.clone(),
-            Self::Current(fleet, target) => label_texts(fleet.all_labels_of(target)),
-        };
-        all(self) == all(other)
+/// Says by its name whether a label of a past period is kept.
+pub(super) struct LabelFilter(pub Box<dyn Fn(&str) -> bool + Send + Sync>);
+
+impl fmt::Debug for LabelFilter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("LabelFilter")
     }
+}
+
+fn digest(labels: &BTreeMap<String, String>) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one(labels)
 }
 
 /// The whole fleet and its verdicts, also if this monitor observes only a shard.
@@ -102,20 +110,43 @@ impl WholeFleet {
     }
 }
 
+/// A span without its targets. With churn there can be one for each host that ever existed.
+#[derive(Debug)]
+struct IndexedSpan {
+    kind: SpanKind,
+    time: Range<u64>,
+    /// The number of its group and its kept labels.
+    labels: u32,
+    /// The [`digest`] of all its labels.
+    digest: u64,
+    /// For a span from another monitor: the number of its copy.
+    copy: Option<u32>,
+    is_until_up: bool,
+}
+
 /// For each target, the spans of the roster that list it. Targets in the same spans share one chain of them.
 #[derive(Debug, Default)]
 pub(super) struct SpanIndex {
-    /// The spans, with their lists of names emptied. A span from another monitor has the period of its copy.
-    spans: Vec<(Span, Option<Range<u64>>)>,
+    spans: Vec<IndexedSpan>,
+    labels: Interner<(String, BTreeMap<String, String>)>,
+    /// `None` keeps all labels.
+    filter: Option<LabelFilter>,
     /// The periods of all copies, in order.
     copied: Vec<Range<u64>>,
     /// Chain `n` is `links[n - 1]`: the chain before it, and an index into `spans`. Chain 0 is empty.
-    links: Vec<(u32, usize)>,
+    links: Vec<(u32, u32)>,
     /// The chain of each target, by target number.
     chains: Vec<u32>,
 }
 
 impl SpanIndex {
+    pub fn new(filter: LabelFilter) -> Self {
+        Self {
+            filter: Some(filter),
+            ..Self::default()
+        }
+    }
+
     /// Adds the spans of a copy that covers `time`. They replace all maintenance in that time, and the membership of their targets.
     pub fn add_copy(
         &mut self,
@@ -137,7 +168,7 @@ impl SpanIndex {
                     until,
                     ..span
                 },
-                Some(time.clone()),
+                Some(self.copied.len() as u32 - 1),
                 numbers,
             );
         }
@@ -148,20 +179,31 @@ impl SpanIndex {
         self.link(span, None, numbers);
     }
 
-    fn link(&mut self, mut span: Span, copy: Option<Range<u64>>, numbers: &mut TargetNumbers) {
+    fn link(&mut self, mut span: Span, copy: Option<u32>, numbers: &mut TargetNumbers) {
         let mut longer = BTreeMap::new();
-        for name in std::mem::take(&mut span.targets).lines() {
+        for name in span.targets.lines() {
             let number = numbers.of_listed(&span.group, name) as usize;
             if number >= self.chains.len() {
                 self.chains.resize(numbers.len(), 0);
             }
             let chain = &mut self.chains[number];
             *chain = *longer.entry(*chain).or_insert_with(|| {
-                self.links.push((*chain, self.spans.len()));
+                self.links.push((*chain, self.spans.len() as u32));
                 self.links.len() as u32
             });
         }
-        self.spans.push((span, copy));
+        let (digest, is_until_up) = (digest(&span.labels), span.labels.contains_key(UNTIL_UP));
+        if let Some(LabelFilter(keeps)) = &self.filter {
+            span.labels.retain(|name, _| keeps(name));
+        }
+        self.spans.push(IndexedSpan {
+            kind: span.kind,
+            time: span.since..span.until,
+            labels: self.labels.number(&(span.group, span.labels)),
+            digest,
+            copy,
+            is_until_up,
+        });
     }
 
     fn chain(&self, number: u32) -> u32 {
@@ -169,11 +211,11 @@ impl SpanIndex {
     }
 
     /// Returns the spans of one kind that list a target, the newest first.
-    fn of(&self, number: u32, kind: SpanKind) -> impl Iterator<Item = &(Span, Option<Range<u64>>)> {
+    fn of(&self, number: u32, kind: SpanKind) -> impl Iterator<Item = &IndexedSpan> {
         let link = |chain: u32| self.links.get((chain as usize).checked_sub(1)?);
         std::iter::successors(link(self.chain(number)), move |&&(before, _)| link(before))
-            .map(|&(_, span)| &self.spans[span])
-            .filter(move |(span, _)| span.kind == kind)
+            .map(|&(_, span)| &self.spans[span as usize])
+            .filter(move |span| span.kind == kind)
     }
 
     /// Returns when a target was in maintenance.
@@ -183,15 +225,19 @@ impl SpanIndex {
 
     /// Returns when a parent's maintenance covered its hosts. A parent that is known dead covers none.
     pub fn timed_maintenance(&self, number: u32) -> impl Iterator<Item = Range<u64>> {
-        self.windows(number, |span| !span.labels.contains_key(UNTIL_UP))
+        self.windows(number, |span| !span.is_until_up)
     }
 
-    fn windows(&self, number: u32, counts: fn(&Span) -> bool) -> impl Iterator<Item = Range<u64>> {
+    fn windows(
+        &self,
+        number: u32,
+        counts: fn(&IndexedSpan) -> bool,
+    ) -> impl Iterator<Item = Range<u64>> {
         self.of(number, SpanKind::Maintenance)
-            .filter(move |(span, _)| counts(span))
-            .flat_map(|(span, copy)| {
-                let time = span.since..span.until;
-                let copied = self.copied.iter().filter(|_| copy.is_none());
+            .filter(move |span| counts(span))
+            .flat_map(|span| {
+                let time = span.time.clone();
+                let copied = self.copied.iter().filter(|_| span.copy.is_none());
                 let replaced: TimeSet = copied.map(|copied| overlap(copied, &time)).collect();
                 replaced.gaps_within(time).collect::<Vec<_>>()
             })
@@ -200,7 +246,7 @@ impl SpanIndex {
     /// Returns when the last span of membership of a target ended.
     pub fn last_member_time(&self, number: u32) -> Option<u64> {
         self.of(number, SpanKind::Members)
-            .map(|(span, _)| span.until)
+            .map(|span| span.time.end)
             .max()
     }
 
@@ -213,26 +259,33 @@ impl SpanIndex {
     ) -> Vec<(Range<u64>, Labels<'a>)> {
         let index = TargetIndex(number);
         let current = fleet.target(index).map(|target| {
-            let time = members.since(index)..u64::MAX;
-            (time, Labels::Current(fleet, target))
+            (
+                members.since(index)..u64::MAX,
+                (Labels::Current(fleet, target), 0),
+            )
         });
         let (mut own, mut copied, mut replaced) = (Vec::from_iter(current), Vec::new(), Vec::new());
-        for (span, copy) in self.of(number, SpanKind::Members) {
+        for span in self.of(number, SpanKind::Members) {
+            let (group, labels) = self.labels.get(span.labels);
             let period = (
-                span.since..span.until,
-                Labels::Past(&span.group, &span.labels),
+                span.time.clone(),
+                (Labels::Past(group, labels), span.digest),
             );
-            if copy.is_some() {
-                &mut copied
+            if let Some(copy) = span.copy {
+                copied.push(period);
+                replaced.push(self.copied[copy as usize].clone());
             } else {
-                &mut own
+                own.push(period);
             }
-            .push(period);
-            replaced.extend(copy.clone());
         }
         own.reverse();
+        let without_digest = |(time, (labels, _))| (time, labels);
         if copied.is_empty() {
-            return own;
+            return own.into_iter().map(without_digest).collect();
+        }
+        // Only copies need the digest of the current labels.
+        if let Some((_, (Labels::Current(_, target), current))) = own.last_mut() {
+            *current = digest(&label_texts(fleet.all_labels_of(target)));
         }
         let replaced: TimeSet = replaced.into_iter().collect();
         let own = own
@@ -245,13 +298,13 @@ impl SpanIndex {
         periods.sort_by_key(|(time, _)| time.start);
         // An outage across the edge of a copy would otherwise count twice.
         periods.dedup_by(|(next, labels), (time, same)| {
-            let continues = time.end == next.start && labels.equals(*same);
+            let continues = time.end == next.start && labels.1 == same.1;
             if continues {
                 (time.end, *same) = (next.end, *labels);
             }
             continues
         });
-        periods
+        periods.into_iter().map(without_digest).collect()
     }
 
     /// Sorts the targets that have no events into cohorts, and returns the state and the numbers of each. Without events, a
@@ -297,5 +350,36 @@ impl SpanIndex {
             }
         }
         cohorts
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn span(time: Range<u64>, host: u32, id: u32) -> Span {
+        Span {
+            kind: SpanKind::Members,
+            since: time.start,
+            until: time.end,
+            group: "web".into(),
+            labels: [("site".into(), "ams".into()), ("id".into(), id.to_string())].into(),
+            targets: format!("web-{host}\n"),
+        }
+    }
+
+    #[test]
+    fn unneeded_labels_take_no_memory_but_still_separate_periods() {
+        let mut index = SpanIndex::new(LabelFilter(Box::new(|name| name == "site")));
+        let mut numbers = TargetNumbers::new(Arc::default());
+        for host in 0..100 {
+            index.add(span(0..10, host, host), &mut numbers);
+        }
+        let copied = vec![span(10..20, 0, 0), span(10..20, 1, 999)];
+        index.add_copy(&(10..20), copied, 0, &mut numbers);
+        assert!(index.spans.iter().all(|span| span.labels == 0));
+        let periods = |host| index.periods(host, numbers.fleet(), &Membership::default());
+        assert_eq!([periods(0).len(), periods(1).len()], [1, 2]);
+        assert_eq!(periods(99)[0].1.get("site"), Some("ams"));
     }
 }

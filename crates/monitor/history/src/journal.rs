@@ -56,11 +56,9 @@ pub(super) enum JournalEntry {
     },
 }
 
-/// The spans that ended after a given time.
+/// What the journal lacks.
 #[derive(Debug, Default)]
 pub(super) struct Journal {
-    /// The oldest first.
-    pub ended: Vec<Span>,
     /// The journal is complete from this time on. Older spans were dropped to save space.
     pub complete: u64,
     pub damage: Vec<Damage>,
@@ -85,8 +83,14 @@ pub(super) fn decode<T: DeserializeOwned>(frame: &mut [u8]) -> Option<T> {
 
 /// Returns the entries of a file, with `None` for each that is damaged; `None` if there is no such file.
 pub(super) fn read_frames<T: DeserializeOwned>(file: &Path) -> io::Result<Option<Vec<Option<T>>>> {
+    let mut entries = Vec::new();
+    Ok(visit_frames(file, |entry| entries.push(entry))?.then_some(entries))
+}
+
+/// Works like [`read_frames`], but unpacks one entry at a time. Returns whether the file exists.
+fn visit_frames<T: DeserializeOwned>(file: &Path, take: impl FnMut(Option<T>)) -> io::Result<bool> {
     let mut bytes = match fs::read(file) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
         bytes => bytes?,
     };
     // One zero can precede an entry. More of them are a block that the disk has lost.
@@ -97,7 +101,8 @@ pub(super) fn read_frames<T: DeserializeOwned>(file: &Path) -> io::Result<Option
             let is_zero = **frame == [0];
             std::mem::replace(&mut follows_zero, is_zero) || !is_zero
         });
-    Ok(Some(frames.map(decode).collect()))
+    frames.map(decode).for_each(take);
+    Ok(true)
 }
 
 /// Appends an entry. The journal takes up to `most` bytes.
@@ -106,12 +111,14 @@ pub(super) fn append(folder: &Path, entry: &JournalEntry, most: u64) -> io::Resu
     // A zero first, so that an entry that a crash cut off does not spoil the next.
     let mut bytes = vec![0];
     if fs::metadata(&newer).is_ok_and(|file| file.len() >= most / 2) {
-        let dropped = read_frames(&older)?.into_iter().flatten().flatten();
-        let ends = dropped.filter_map(|entry| match entry {
-            JournalEntry::Ended(ended) => ended.first().map(|span| span.until),
-            JournalEntry::Dropped(until) | JournalEntry::SetAside { until, .. } => Some(until),
-        });
-        if let Some(until) = ends.max() {
+        let mut last_end = None;
+        visit_frames(&older, |entry| {
+            last_end = last_end.max(entry.and_then(|entry| match entry {
+                JournalEntry::Ended(ended) => ended.first().map(|span| span.until),
+                JournalEntry::Dropped(until) | JournalEntry::SetAside { until, .. } => Some(until),
+            }));
+        })?;
+        if let Some(until) = last_end {
             bytes.extend(encode(&JournalEntry::Dropped(until))?);
         }
         fs::rename(&newer, older)?;
@@ -126,12 +133,12 @@ pub(super) fn append(folder: &Path, entry: &JournalEntry, most: u64) -> io::Resu
 }
 
 impl Journal {
-    /// Reads the spans that have ended after `since`. All damage is logged.
-    pub fn read(folder: &Path, since: u64) -> io::Result<Self> {
+    /// Passes the spans that have ended after `since` to `take`, oldest first. All damage is logged.
+    pub fn visit(folder: &Path, since: u64, mut take: impl FnMut(Span)) -> io::Result<Self> {
         let mut journal = Self::default();
         for file in FILES.map(|name| folder.join(name)) {
             let mut is_damaged = false;
-            for entry in read_frames(&file)?.into_iter().flatten() {
+            visit_frames(&file, |entry| {
                 match entry {
                     Some(JournalEntry::Ended(ended))
                         if ended.iter().all(|span| span.until <= since) =>
@@ -140,7 +147,7 @@ impl Journal {
                         journal.damage.clear();
                         is_damaged = false;
                     }
-                    Some(JournalEntry::Ended(ended)) => journal.ended.extend(ended),
+                    Some(JournalEntry::Ended(ended)) => ended.into_iter().for_each(&mut take),
                     Some(JournalEntry::Dropped(until)) => {
                         journal.complete = until.max(journal.complete);
                     }
@@ -154,7 +161,7 @@ impl Journal {
                     }
                     Some(JournalEntry::SetAside { .. }) | None => {}
                 }
-            }
+            })?;
         }
         Ok(journal)
     }

@@ -15,6 +15,7 @@ mod cohorts;
 mod copies;
 mod epochs;
 mod files;
+mod interner;
 mod journal;
 mod names;
 mod outline;

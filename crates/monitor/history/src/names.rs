@@ -5,6 +5,8 @@ use std::{collections::HashMap, fmt::Write as _, sync::Arc};
 use heartprobe_fleet::{Fleet, TargetId};
 use probe_common::index::TargetIndex;
 
+use super::interner::Interner;
+
 /// Finds configured targets. Names mostly come in the order of the fleet, so it tries the next target before it searches.
 #[derive(Debug)]
 pub(super) struct TargetFinder {
@@ -48,19 +50,26 @@ impl TargetFinder {
     }
 }
 
+/// The numbers of a target's group and of its name.
+type NameKey = (u32, u32);
+
 /// Numbers the targets of a report: a configured one has its number in the fleet, and removed ones follow.
 #[derive(Debug)]
 pub struct TargetNumbers {
     finder: TargetFinder,
-    removed: Vec<TargetId>,
-    /// By group and name: the removed targets, and those with events.
-    known: HashMap<Box<str>, HashMap<Box<str>, u32>>,
+    groups: Interner<String>,
+    names: Interner<String>,
+    removed: Vec<NameKey>,
+    /// The removed targets, and those with events.
+    known: HashMap<NameKey, u32>,
 }
 
 impl TargetNumbers {
     pub(super) fn new(fleet: Arc<Fleet>) -> Self {
         Self {
             finder: TargetFinder::new(fleet),
+            groups: Interner::default(),
+            names: Interner::default(),
             removed: Vec::new(),
             known: HashMap::new(),
         }
@@ -79,49 +88,44 @@ impl TargetNumbers {
     /// Returns the group and the name of a target.
     pub fn id(&self, number: u32) -> TargetId {
         let fleet = self.fleet();
-        fleet.target(TargetIndex(number)).map_or_else(
-            || self.removed[number as usize - fleet.targets.len()].clone(),
-            |target| fleet.id_of(target),
-        )
+        if let Some(target) = fleet.target(TargetIndex(number)) {
+            return fleet.id_of(target);
+        }
+        let (group, name) = self.removed[number as usize - fleet.targets.len()];
+        TargetId {
+            group: self.groups.get(group).as_str().into(),
+            target: self.names.get(name).as_str().into(),
+        }
     }
 
     /// Returns the number of a target that is removed or has events.
     pub fn get(&self, group: &str, name: &str) -> Option<u32> {
-        self.known.get(group)?.get(name).copied()
+        let key = (self.groups.find(group)?, self.names.find(name)?);
+        self.known.get(&key).copied()
     }
 
-    /// Returns the numbers of the removed or eventful targets with this name, in any group.
-    pub(super) fn named(&self, name: &str) -> impl Iterator<Item = u32> {
-        let groups = self.known.values();
-        groups.filter_map(move |group| group.get(name).copied())
+    /// Returns the name and the number of each target that is removed or has events.
+    pub(super) fn known(&self) -> impl Iterator<Item = (&str, u32)> {
+        self.known
+            .iter()
+            .map(|(&(_, name), &number)| (self.names.get(name).as_str(), number))
     }
 
     /// Returns the number of a target with an event. More events may follow, so the number is remembered.
     pub(super) fn of_event(&mut self, group: &str, name: &str) -> u32 {
-        self.get(group, name).unwrap_or_else(|| {
-            let number = self.of_listed(group, name);
-            self.remember(group, name, number);
-            number
+        let key = (self.groups.number(group), self.names.number(name));
+        let next = self.len() as u32;
+        *self.known.entry(key).or_insert_with(|| {
+            let configured = self.finder.find(group, name);
+            self.removed.extend(configured.is_none().then_some(key));
+            configured.map_or(next, |index| index.0)
         })
     }
 
     /// Returns the number of a target that the roster lists.
     pub(super) fn of_listed(&mut self, group: &str, name: &str) -> u32 {
-        let configured = || Some(self.finder.find(group, name)?.0);
-        let known = self.known.get(group).and_then(|group| group.get(name));
-        known.copied().or_else(configured).unwrap_or_else(|| {
-            let number = self.len() as u32;
-            self.removed.push(TargetId {
-                group: group.into(),
-                target: name.into(),
-            });
-            self.remember(group, name, number);
-            number
-        })
-    }
-
-    fn remember(&mut self, group: &str, name: &str, number: u32) {
-        let names = self.known.entry(group.into()).or_default();
-        names.insert(name.into(), number);
+        self.get(group, name)
+            .or_else(|| Some(self.finder.find(group, name)?.0))
+            .unwrap_or_else(|| self.of_event(group, name))
     }
 }

@@ -40,15 +40,18 @@ impl LocalHistory {
         let Self { live, folder } = self.clone();
         let read = move || {
             let snapshot = live.snapshot();
-            let history = match FleetHistory::read(&folder, &snapshot, &period, now) {
-                Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-                history => history?,
-            };
+            let settings = live.incidents.settings.load_full();
+            let topology = settings.topology.clone();
+            let is_needed = move |name: &str| topology.iter().any(|level| level == name);
+            let history =
+                match FleetHistory::read_with_labels(&folder, &snapshot, &period, now, is_needed) {
+                    Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+                    history => history?,
+                };
             let is_recorded = history
                 .observed()
                 .length_within(&(now.saturating_sub(1)..now))
                 > 0;
-            let settings = live.incidents.settings.load_full();
             let reading = Reading {
                 history: &history,
                 snapshot: &snapshot,

@@ -5,12 +5,14 @@
 
 use std::ops::Range;
 
+use serde::{Deserialize, Serialize};
+
 const RESOLVE_AFTER: u64 = 300_000;
 const RESTART_ALLOWANCE: u64 = 300_000;
 const UNREACHABLE_ALLOWANCE: u64 = 60_000;
 
 /// Why a host that is not known to work has no `dead` verdict.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LapseKind {
     /// The host is unreachable, or its name does not resolve.
     Unreachable,
@@ -18,7 +20,7 @@ pub enum LapseKind {
     Restart,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Lapse {
     pub time: Range<u64>,
     pub kind: LapseKind,

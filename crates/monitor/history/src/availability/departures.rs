@@ -84,20 +84,21 @@ impl FleetHistory {
             return HashMap::new();
         }
         // A timeline counts `critical` as up unless a death follows.
-        let mut silent = HashMap::<_, Vec<_>>::new();
-        for one in self.departures.values().flatten() {
-            silent
-                .entry(one.number)
-                .or_default()
-                .push(one.changed..one.at);
-        }
+        let mut departures: Vec<_> = self.departures.values().flatten().collect();
+        departures.sort_unstable_by_key(|one| one.number);
+        let silent = |number| {
+            let rest = &departures[departures.partition_point(|one| one.number < number)..];
+            rest.iter()
+                .take_while(move |one| one.number == number)
+                .map(|one| one.changed..one.at)
+        };
         for (state, targets) in self.alike_targets(snapshot) {
             let mut not_up = None;
             for (time, labels) in self.spans.periods(targets[0], fleet, &self.members) {
                 if let Some(group) = groups.get_mut(labels.group()) {
                     let not_up = not_up.get_or_insert_with(|| {
                         let known = self.timeline_of(targets[0], state).0.not_up();
-                        let silent = silent.remove(&targets[0]).unwrap_or_default();
+                        let silent = silent(targets[0]);
                         known.within(0..u64::MAX).chain(silent).collect::<TimeSet>()
                     });
                     group.up.extend(not_up.gaps_within(time.clone()));

@@ -28,7 +28,7 @@ pub struct PastOutage<'a> {
 impl FleetHistory {
     /// Returns the outages of a target in the files that were read, the oldest first.
     pub fn outages(&self, number: u32) -> Vec<PastOutage<'_>> {
-        if !self.timelines.contains_key(&number) {
+        if !self.timelines.contains(number) {
             return Vec::new();
         }
         let (timeline, maintenance) = self.timeline_of(number, State::Up);

@@ -287,7 +287,6 @@ impl Ledger {
                     .filter(|span| span.kind == SpanKind::Maintenance || span.since > 0),
             );
         }
-        spans.extend(Journal::read(&folder, since + skew)?.ended);
         let copied = excerpt
             .spans
             .iter()
@@ -318,6 +317,9 @@ impl Ledger {
             .map(by_wall_clock)
             .filter(is_needed)
             .collect();
+        Journal::visit(&folder, since + skew, |span| {
+            spans.extend(Some(by_wall_clock(span)).filter(is_needed));
+        })?;
         for span in spans.iter_mut().filter(|_| !copied.is_empty()) {
             let names = span
                 .targets

@@ -34,7 +34,7 @@ pub async fn keep_roster(live: Arc<Live>, events: HistoryFolder) {
     let journal = folder(&events.path);
     let check = threads::run(move || {
         threads::lower_priority();
-        drop(Journal::read(&journal, u64::MAX));
+        drop(Journal::visit(&journal, u64::MAX, drop));
     });
     let _ = tokio::join!(
         keep(SpanKind::Members, &live, &events),

@@ -29,7 +29,9 @@ fn members(racks: &[Option<u32>], shift: usize) -> Listing {
 fn lines(listing: &Listing, folder: &Path) -> Vec<String> {
     let open = listing.read(folder, &mut Vec::new()).unwrap().unwrap();
     let mut lines = Vec::new();
-    for span in open.spans.chain(Journal::read(folder, 0).unwrap().ended) {
+    let mut ended = Vec::new();
+    Journal::visit(folder, 0, |span| ended.push(span)).unwrap();
+    for span in open.spans.chain(ended) {
         let Span {
             since,
             until,
