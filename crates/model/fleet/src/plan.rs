@@ -24,7 +24,8 @@ impl Stage {
     pub fn new(old: &Fleet, new: Fleet) -> Self {
         let changes = difference(old, &new);
         new.inherit_index(old);
-        // The prober must not wait for the indexes that are created here.
+        // The prober and the daemon's loop must not wait for the indexes that are created here.
+        new.create_index();
         new.parents(ClassIndex::default());
         new.shared_addresses();
         new.shared_names();

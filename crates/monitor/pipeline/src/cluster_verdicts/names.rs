@@ -60,9 +60,9 @@ impl MatchedNames {
     }
 
     pub fn set_fleet(&mut self, fleet: Arc<Fleet>) {
-        for (index, old) in self.fleet.iter() {
-            let new = fleet.target(index).and_then(|host| host.address);
-            if old.address.zip(new).is_some_and(|(old, new)| old != new) {
+        for index in fleet.changed_targets(&self.fleet) {
+            let [old, new] = [&self.fleet, &fleet].map(|own| own.target(index)?.address);
+            if old.zip(new).is_some_and(|(old, new)| old != new) {
                 self.moved.insert(index);
             }
         }
@@ -70,7 +70,10 @@ impl MatchedNames {
         let first_service = self.observed.target_states.capacity();
         let services = (first_service..).take(self.fleet.services.len());
         let rows = (0..self.fleet.targets.len() as u32).chain(services);
-        let subjects = rows.filter_map(|row| self.subject(row));
+        let has_any = !self.fleet.shared_addresses().is_empty();
+        let subjects = rows
+            .take_while(|_| has_any)
+            .filter_map(|row| self.subject(row));
         let subjects = subjects.map(|own| (own.key, own)).collect();
         for (key, old) in std::mem::replace(&mut self.subjects, subjects) {
             if self.subjects.contains_key(&key) {
