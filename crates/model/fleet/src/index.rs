@@ -140,22 +140,35 @@ impl Fleet {
 
     /// Returns the targets that a user means by `name`: those with that name in any group, or else the one written as `GROUP/TARGET`.
     pub fn named(&self, name: &str) -> Vec<TargetIndex> {
-        let groups = || self.groups.iter().filter(|group| !group.gone);
+        self.named_among(name, self.groups.iter())
+    }
+
+    /// Works like [`Self::named`], if only the `candidates` can have a target of that name.
+    pub(super) fn named_among<'a>(
+        &self,
+        name: &str,
+        candidates: impl Iterator<Item = &'a Group>,
+    ) -> Vec<TargetIndex> {
+        let exists = |group: &&Group| !group.gone;
         let find = |group: &Group, target: &str| {
             self.find_written(&TargetId {
                 group: group.name.clone(),
                 target: target.into(),
             })
         };
-        let called_so: Vec<_> = groups().filter_map(|group| find(group, name)).collect();
-        if !called_so.is_empty() {
+        let called_so: Vec<_> = candidates
+            .filter(exists)
+            .filter_map(|group| find(group, name))
+            .collect();
+        if !called_so.is_empty() || !name.contains('/') {
             return called_so;
         }
         let in_group = |group: &Group| {
             let target = name.strip_prefix(&*group.name)?.strip_prefix('/')?;
             find(group, target)
         };
-        groups().find_map(in_group).into_iter().collect()
+        let mut groups = self.groups.iter().filter(exists);
+        groups.find_map(in_group).into_iter().collect()
     }
 
     /// Returns the candidates for the key of a target or service. Hash collisions rarely add a wrong one.

@@ -18,6 +18,7 @@ mod index;
 mod labels;
 pub mod literal;
 pub mod matchers;
+mod name_search;
 mod namesakes;
 mod parents;
 mod part;
