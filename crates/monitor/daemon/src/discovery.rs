@@ -117,12 +117,13 @@ impl Discovery {
         }
         names.retain(|group| !fleet.is_incomplete(group));
         let (before, mut empty) = (self.metrics.files.empty_groups(), BTreeMap::new());
+        let read: BTreeSet<_> = self.listed.lists.iter().map(|(of, _)| of.id()).collect();
         for source in &self.sources {
             let (group, lists) = (source.group(), &source.lists);
             if !names.remove(group) {
                 continue;
             }
-            let is_read = self.listed.lists.iter().any(|(of, _)| of.is_same(source));
+            let is_read = read.contains(&source.id());
             let reason = if is_read || source.is_remote() {
                 format!("{lists} lists none, or relabel_configs drop them all")
             } else {

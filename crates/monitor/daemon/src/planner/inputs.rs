@@ -219,9 +219,10 @@ fn id((source, listing): &(Arc<TargetSource>, Arc<Listing>)) -> ListId {
 
 /// Returns the lists whose sources are still in `config`.
 fn still_configured(config: &Config, listed: &Listed) -> Listed {
+    let sources = config.sources.iter().rev();
+    let sources: BTreeMap<_, _> = sources.map(|source| (source.id(), source)).collect();
     let find = |(source, listing): &(Arc<TargetSource>, Arc<Listing>)| {
-        let mut sources = config.sources.iter();
-        let source = sources.find(|configured| configured.is_same(source))?;
+        let source = *sources.get(&source.id())?;
         Some((source.clone(), listing.clone()))
     };
     let is_configured = |list: &&UnreadList| {

@@ -1,9 +1,11 @@
 //! Follows files, web servers and DNS names that list targets. Each has a thread of its own: a disk or a server that hangs holds up
 //! nobody else. The last valid lists outlive a restart.
 
+mod earlier;
 mod reader;
 
 use std::{
+    cell::LazyCell,
     collections::BTreeMap,
     io,
     path::Path,
@@ -24,7 +26,7 @@ use heartprobe_os::{
 };
 use tokio::{sync::watch, time::timeout_at};
 
-use self::reader::Reader;
+use self::{earlier::EarlierLists, reader::Reader};
 use super::saved_lists::SavedLists;
 
 /// What is known of each source, by its id.
@@ -103,10 +105,12 @@ impl Files {
 
     /// Follows these sources from now on, and no others. What was read of one that stays remains until it has been read again.
     pub fn follow(&mut self, wanted: &[Arc<TargetSource>]) {
-        let mut known = std::mem::take(&mut self.sources);
+        let mut known = BTreeMap::<_, Vec<_>>::new();
+        for source in self.sources.drain(..).rev() {
+            known.entry(source.wanted_id()).or_default().push(source);
+        }
         for wanted in wanted {
-            if let Some(at) = known.iter().position(|source| source.is_for(wanted)) {
-                let source = known.swap_remove(at);
+            if let Some(source) = known.get_mut(&wanted.id()).and_then(Vec::pop) {
                 source.set(wanted.clone());
                 self.sources.push(source);
             } else {
@@ -119,7 +123,7 @@ impl Files {
                 }
             }
         }
-        for source in known {
+        for source in known.into_values().flatten() {
             self.forget(source.id);
             source.has_ended.store(true, Relaxed);
             source.waker.wake();
@@ -187,15 +191,18 @@ impl Files {
         let states = self.listings.borrow();
         let (mut lists, mut unread) = (Vec::new(), Vec::new());
         let loading = SourceState::default();
+        // In reverse, so that the first of two equal sources counts.
+        let followed = self.sources.iter().rev();
+        let followed: BTreeMap<_, _> = followed.map(|own| (own.wanted_id(), own.id)).collect();
+        let earlier = LazyCell::new(|| EarlierLists::new(before, wanted));
         for source in wanted {
-            let followed = self.sources.iter().find(|own| own.is_for(source));
-            let state = followed.and_then(|own| states.get(&own.id));
+            let state = followed.get(&source.id()).and_then(|id| states.get(id));
             let state = state.unwrap_or(&loading);
             let mut listings = state.listings.clone();
             if state.progress != ReadProgress::Complete {
-                for (old, listing) in &before.lists {
-                    let is_read = listings.iter().any(|read| read.file == listing.file);
-                    if !is_read && replaces(source, old, wanted) {
+                for index in earlier.replaced_by(source) {
+                    let (_, listing) = &before.lists[index];
+                    if listings.iter().all(|read| read.file != listing.file) {
                         listings.push(listing.clone());
                     }
                 }
@@ -210,14 +217,6 @@ impl Files {
         let unread = unread.into();
         Listed { lists, unread }
     }
-}
-
-/// Returns whether a source takes the place of an `old` one, given all that are `wanted` now: a reload has changed its path or
-/// the name of its group.
-fn replaces(source: &TargetSource, old: &TargetSource, wanted: &[Arc<TargetSource>]) -> bool {
-    let is_similar =
-        || source.group() == old.group() || source.lists.to_string() == old.lists.to_string();
-    source.is_same(old) || is_similar() && !wanted.iter().any(|other| other.is_same(old))
 }
 
 /// Describes an incomplete source, unless a reload has added it to a complete group: that group has lost no target.
@@ -239,8 +238,8 @@ fn unread_list(
 }
 
 impl FileSource {
-    fn is_for(&self, wanted: &TargetSource) -> bool {
-        lock(&self.wanted).is_same(wanted)
+    fn wanted_id(&self) -> String {
+        lock(&self.wanted).id()
     }
 
     fn set(&self, wanted: Arc<TargetSource>) {
