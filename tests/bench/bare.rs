@@ -6,6 +6,7 @@ mod xdp_socket;
 
 use std::{
     net::{Ipv4Addr, SocketAddr},
+    thread,
     time::{Duration, Instant},
 };
 
@@ -30,6 +31,20 @@ use crate::{
 /// How many different pings are sent in turn.
 const TARGETS: u32 = 4096;
 
+/// The monitor's schedule has slots of this length. Up to [`TICK`] slots are due together, while
+/// they have no more than that many pings.
+const SLOT: Duration = Duration::from_millis(1);
+const TICK: f64 = 32.0;
+
+/// The CPU time that a loop over an AF_XDP socket takes for a ping and its reply, s.
+#[derive(Clone, Copy)]
+pub struct BareCost {
+    /// If it never sleeps.
+    pub busy: f64,
+    /// If it sends at the monitor's rate, and wakes up as often as the monitor's schedule.
+    pub paced: f64,
+}
+
 /// Starts a monitor whose XDP program verifies the pongs, and drops them as stale.
 fn receiver(fleet: &Fleet) -> Daemon<'_> {
     let idle = Fleet::config(1, Engine::Socket, Duration::from_mins(1), "groups");
@@ -39,8 +54,8 @@ fn receiver(fleet: &Fleet) -> Daemon<'_> {
     )
 }
 
-/// Returns the CPU time that a loop over an AF_XDP socket takes for a ping and its reply, s.
-pub fn cpu_per_ping(fleet: &Fleet, window: Duration) -> f64 {
+/// Measures each loop for one `window`. `rate` is the monitor's pings a second.
+pub fn cpu_per_ping(fleet: &Fleet, window: Duration, rate: f64) -> BareCost {
     let _receiver = receiver(fleet);
     let monitor = &fleet.net.monitor;
     let shown = monitor.ip(&format!("-oneline link show dev {WIRE}"));
@@ -48,16 +63,34 @@ pub fn cpu_per_ping(fleet: &Fleet, window: Duration) -> f64 {
     let index = InterfaceIndex(index.expect("ip prints the index first"));
     let socket = monitor.enter(|| XdpSocket::open(index, 0));
     let mut socket = socket.expect("the queue is free");
-    measure(window, &frames(fleet), |batch| {
-        for frame in batch {
+    let frames = frames(fleet);
+    let mut frames = frames.iter().cycle();
+    let mut send_batch = |count: usize| {
+        for frame in frames.by_ref().take(count) {
             socket.queue(|to| {
                 to[..frame.len()].copy_from_slice(frame);
                 frame.len()
             });
         }
         // An error leaves no frames in the ring of a veth that is up.
-        socket.flush().map_or(0, |()| batch.len())
-    })
+        socket.flush().map_or(0, |()| count)
+    };
+    let mut send = |count: usize| -> usize {
+        let ring = TX_RING as usize;
+        (0..count)
+            .step_by(ring)
+            .map(|done| send_batch(ring.min(count - done)))
+            .sum()
+    };
+    let busy = measure(window, || send(TARGETS as usize));
+    let tick = SLOT * (TICK / rate / SLOT.as_secs_f64()).clamp(1.0, TICK) as u32;
+    let (pings, mut due) = ((rate * tick.as_secs_f64()).ceil() as usize, Instant::now());
+    let paced = measure(window, || {
+        due += tick;
+        thread::sleep(due.saturating_duration_since(Instant::now()));
+        send(pings)
+    });
+    BareCost { busy, paced }
 }
 
 fn frames(fleet: &Fleet) -> Vec<Vec<u8>> {
@@ -81,14 +114,11 @@ fn frames(fleet: &Fleet) -> Vec<Vec<u8>> {
     (0..TARGETS).map(to_host).collect()
 }
 
-fn measure(window: Duration, frames: &[Vec<u8>], mut send: impl FnMut(&[Vec<u8>]) -> usize) -> f64 {
+fn measure(window: Duration, mut send: impl FnMut() -> usize) -> f64 {
     let used = || cost::cpu_time(std::process::id()).unwrap_or_default();
     let (begin, before, mut sent) = (Instant::now(), used(), 0);
     while begin.elapsed() < window {
-        sent += frames
-            .chunks(TX_RING as usize)
-            .map(&mut send)
-            .sum::<usize>();
+        sent += send();
     }
     (used() - before) / sent as f64
 }

@@ -15,6 +15,7 @@ mod production;
 mod rate;
 mod reliability;
 mod rtt;
+mod shapes;
 mod table;
 
 use std::{env, fs, path::PathBuf, process::ExitCode, time::Duration};
@@ -29,6 +30,8 @@ struct Plan {
     window: Duration,
     /// The selected parts; empty: all.
     only: Vec<String>,
+    /// The selected tables of the part `shapes`; empty: all.
+    shapes: Vec<String>,
     plot: Option<PathBuf>,
     /// Another build of the daemon, to be compared with this one.
     against: Option<PathBuf>,
@@ -46,8 +49,9 @@ struct Plan {
 
 const USAGE: &str = "usage: bench [--quick] [--targets N[,N…]] [--only PART[,PART…]] [--rounds N] [--plot FILE.svg]
        bench [--quick] [--targets N[,N…]] --against PROGRAM [--engine kernel|af-xdp|socket|socket-tc|sockets-alone] [--rounds N] [--interval SECONDS]
+       bench [--targets N] --only shapes [--shapes NAME[,NAME…]]
        bench --reliability
-parts: rate, peers, production (which includes labels and routes), labels, routes, archive, rtt";
+parts: rate, peers, production (which includes labels and routes), labels, routes, shapes, archive, rtt";
 
 impl Plan {
     fn from_arguments(mut arguments: impl Iterator<Item = String>) -> Result<Self, String> {
@@ -55,6 +59,7 @@ impl Plan {
             sizes: vec![],
             window: Duration::from_secs(15),
             only: vec![],
+            shapes: vec![],
             plot: None,
             against: None,
             engine: None,
@@ -79,6 +84,7 @@ impl Plan {
                 "--only" => {
                     plan.only = parts(&arguments.next().ok_or(USAGE)?)?;
                 }
+                "--shapes" => plan.shapes = shapes::select(&arguments.next().ok_or(USAGE)?)?,
                 "--reliability" => plan.reliability = true,
                 "--plot" => plan.plot = Some(arguments.next().ok_or(USAGE)?.into()),
                 "--against" => plan.against = Some(arguments.next().ok_or(USAGE)?.into()),
@@ -151,10 +157,11 @@ fn progress(what: &str, targets: u32) {
 type Part = (&'static str, bool, fn(&Plan));
 
 /// The parts that add nothing to the plot, in the order in which they run.
-const PARTS: [Part; 5] = [
+const PARTS: [Part; 6] = [
     ("production", true, production::run),
     ("labels", true, production::labels::run),
     ("routes", false, production::routes::run),
+    ("shapes", true, shapes::run),
     ("archive", true, archive::run),
     ("rtt", false, rtt::run),
 ];

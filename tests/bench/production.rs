@@ -2,10 +2,10 @@
 //! replacing hosts. Prometheus and Alertmanager run with the shipped files, and a browser has the page open. Then a site dies.
 
 mod changes;
-mod hosts;
-mod inventory;
+pub mod hosts;
+pub mod inventory;
 pub mod labels;
-mod phase;
+pub mod phase;
 mod rounds;
 pub mod routes;
 mod setup;
@@ -34,7 +34,7 @@ use self::{
 use crate::{
     Plan,
     aims::{Aims, at_most},
-    bare,
+    bare::{self, BareCost},
     fleet::Fleet,
     progress,
     table::{bound, megabytes, percent, time},
@@ -80,10 +80,13 @@ pub fn run(plan: &Plan) {
         progress("a fleet in production", inventory.hosts);
         let fleet = Fleet::without_reflector();
         let mut hosts = Hosts::attach(&fleet.net, inventory);
-        let bare = bare::cpu_per_ping(&fleet, plan.window / 3);
+        let rate = f64::from(inventory.hosts) / INTERVAL.as_secs_f64();
+        let bare = bare::cpu_per_ping(&fleet, plan.window / 3, rate);
         println!(
-            "Round {number}: a bare AF_XDP loop takes {} to send a ping and receive its reply.\n",
-            time(bare)
+            "Round {number}: a bare AF_XDP loop takes {} to send a ping and receive its reply, \
+             and {} with the monitor's pacing.\n",
+            time(bare.busy),
+            time(bare.paced)
         );
         hosts.with_faults(&fleet.net, |hosts| {
             measure(&fleet.net, hosts, inventory, bare, number == last)
@@ -94,7 +97,13 @@ pub fn run(plan: &Plan) {
     rounds::print_requirements(&rounds);
 }
 
-fn measure(net: &Net, hosts: &mut Hosts, inventory: Inventory, bare: f64, is_last: bool) -> Round {
+fn measure(
+    net: &Net,
+    hosts: &mut Hosts,
+    inventory: Inventory,
+    bare: BareCost,
+    is_last: bool,
+) -> Round {
     let (lists, data) = (folder(), folder());
     let routes = repository("deploy/alertmanager/alertmanager.yml");
     let _alertmanager = alertmanager(&net.monitor, &routes, data.path());

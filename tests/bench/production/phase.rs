@@ -155,7 +155,7 @@ impl Phase {
 }
 
 /// Returns the CPU time by the name of the thread, without its number, s.
-fn threads(daemon: &Daemon<'_>) -> BTreeMap<String, f64> {
+pub fn threads(daemon: &Daemon<'_>) -> BTreeMap<String, f64> {
     let mut threads = BTreeMap::new();
     for (name, seconds) in usage::threads(daemon.id()) {
         let name = name.trim_end_matches(|last: char| last == '-' || last.is_ascii_digit());

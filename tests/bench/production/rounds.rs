@@ -5,13 +5,14 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use super::setup::SCRAPE_INTERVAL;
 use crate::{
     aims::{Aims, at_most},
+    bare::BareCost,
     table::{self, digits, megabytes, percent, time},
 };
 
 /// The figures of one monitor. Times are in seconds, and NaN if they could not be measured.
 pub struct Round {
-    /// The bare loop's CPU time per ping, just before the monitor ran.
-    pub bare: f64,
+    /// The bare loops' CPU time per ping, just before the monitor ran.
+    pub bare: BareCost,
     /// The monitor's CPU time per ping, before and during the outage.
     pub per_ping: [f64; 2],
     pub outside_probers: f64,
@@ -83,19 +84,24 @@ const REQUIREMENTS: [Requirement; 4] = [
 /// Prints the cost of a ping in the best rounds. Whatever else the machine does only adds to it.
 pub fn print_cost(rounds: &[Round]) {
     let best = |of: fn(&Round) -> f64| rounds.iter().map(of).fold(f64::NAN, f64::min);
-    let bare = best(|round| round.bare);
-    let aim = |when: &str, own: f64| {
-        let what = format!("CPU per ping {when} ({}), relative to that loop", time(own));
-        at_most(&what, own / bare, 1.6, digits)
-    };
-    let aims = Aims(vec![
-        aim("before the outage", best(|round| round.per_ping[0])),
-        aim("during the outage", best(|round| round.per_ping[1])),
-    ]);
-    println!(
-        "The best rounds. The bare loop takes {}.\n\n{aims}",
-        time(bare)
-    );
+    for (name, bare, limit) in [
+        ("The bare loop", best(|round| round.bare.busy), 1.6),
+        (
+            "With the monitor's pacing, the bare loop",
+            best(|round| round.bare.paced),
+            1.5,
+        ),
+    ] {
+        let aim = |when: &str, own: f64| {
+            let what = format!("CPU per ping {when} ({}), relative to that loop", time(own));
+            at_most(&what, own / bare, limit, digits)
+        };
+        let aims = Aims(vec![
+            aim("before the outage", best(|round| round.per_ping[0])),
+            aim("during the outage", best(|round| round.per_ping[1])),
+        ]);
+        println!("The best rounds. {name} takes {}.\n\n{aims}", time(bare));
+    }
 }
 
 /// Prints the requirements for the minute in which the site dies.

@@ -1,0 +1,264 @@
+//! Raises one dimension of a fleet tenfold at a time, during an outage. No cost may grow faster.
+
+mod beats;
+mod lasting;
+mod outage;
+mod shape;
+
+use std::thread;
+
+use self::{outage::Costs, shape::Shape};
+use crate::{
+    Plan,
+    aims::{Aim, Aims, at_most},
+    progress,
+    table::{self, digits, megabytes, percent, time},
+};
+
+/// The size of most fleets. A smaller `--targets` shrinks all fleets in proportion.
+const HOSTS: u32 = 100_000;
+
+/// The tables that are not about a dimension.
+const LIMIT: &str = "limit";
+const LASTING: &str = "lasting";
+
+/// The promised 16 s, and the time to notice the last verdict.
+const VERDICT_TIME: f64 = 16.5;
+
+/// Tenfold, and the noise of a cost that is proportional to its input.
+const MAX_GROWTH: f64 = 11.0;
+
+struct Dimension {
+    name: &'static str,
+    /// The greater of its two values, for a number of hosts.
+    high: fn(u32) -> u32,
+    /// Gives a plain fleet a value of it.
+    shape: fn(Shape, u32) -> Shape,
+    /// Its own aim, from the costs at both values.
+    aim: Option<fn(&[Costs; 2]) -> Aim>,
+}
+
+const DIMENSIONS: [Dimension; 8] = [
+    Dimension {
+        name: "groups",
+        high: |hosts| hosts / 20,
+        shape: |plain, groups| Shape {
+            groups,
+            is_listed: false,
+            ..plain
+        },
+        aim: Some(|[_, high]| verdict_aim(high)),
+    },
+    Dimension {
+        name: "lists",
+        high: |hosts| hosts / 100,
+        shape: |plain, groups| Shape { groups, ..plain },
+        aim: None,
+    },
+    Dimension {
+        name: "parents",
+        high: |hosts| hosts / 20,
+        shape: |plain, racks| Shape {
+            racks,
+            has_parents: true,
+            ..plain
+        },
+        aim: None,
+    },
+    Dimension {
+        name: "label-values",
+        high: |hosts| hosts / 4,
+        shape: |plain, racks| Shape { racks, ..plain },
+        aim: None,
+    },
+    Dimension {
+        name: "services",
+        high: |_| 10,
+        shape: |plain, services| Shape {
+            services,
+            ..Shape::plain(plain.hosts / 10)
+        },
+        aim: None,
+    },
+    Dimension {
+        name: "windows",
+        high: |hosts| hosts / 100,
+        shape: |plain, windows| Shape { windows, ..plain },
+        aim: None,
+    },
+    Dimension {
+        name: "actions",
+        high: |_| 20,
+        shape: |plain, actions| Shape {
+            actions,
+            dying: plain.hosts / 2,
+            ..plain
+        },
+        aim: Some(|[low, _]| {
+            at_most(
+                "CPU of two actions while no verdict changes",
+                low.calm.of("actions"),
+                0.02,
+                percent,
+            )
+        }),
+    },
+    Dimension {
+        name: "churn",
+        high: |hosts| hosts / 5 * 14,
+        shape: |plain, replacements| Shape {
+            replacements,
+            ..Shape::plain(plain.hosts / 25)
+        },
+        aim: Some(|[_, high]| {
+            at_most(
+                "peak memory, with a report",
+                high.peak_memory,
+                150e6,
+                megabytes,
+            )
+        }),
+    },
+];
+
+/// The name of a figure, its value, its format, and the value below which it is only noise.
+type Figure = (&'static str, fn(&Costs) -> f64, fn(f64) -> String, f64);
+
+const FIGURES: [Figure; 10] = [
+    (
+        "CPU time until all hosts are up",
+        |own| own.start,
+        time,
+        0.05,
+    ),
+    ("time until all verdicts", |own| own.verdicts, time, 0.0),
+    (
+        "CPU time meanwhile, of the probers",
+        |own| own.probers,
+        time,
+        0.05,
+    ),
+    (
+        "CPU time meanwhile, of the rest",
+        |own| own.others,
+        time,
+        0.05,
+    ),
+    (
+        "CPU afterwards, without the probers",
+        |own| own.calm.outside_probers(),
+        percent,
+        0.005,
+    ),
+    (
+        "CPU time of the replacements",
+        |own| own.replacements,
+        time,
+        0.05,
+    ),
+    ("CPU time of a scrape", |own| own.scrape, time, 0.05),
+    ("CPU time of a report", |own| own.report, time, 0.05),
+    ("resident memory", |own| own.memory, megabytes, 0.0),
+    ("peak memory", |own| own.peak_memory, megabytes, 0.0),
+];
+
+/// Returns the tables that the value of `--shapes` selects.
+pub fn select(names: &str) -> Result<Vec<String>, String> {
+    let known: Vec<_> = DIMENSIONS
+        .iter()
+        .map(|own| own.name)
+        .chain([LIMIT, LASTING])
+        .collect();
+    match names.split(',').find(|name| !known.contains(name)) {
+        Some(name) => Err(format!(
+            "error: there is no shape {name}; choose from {}",
+            known.join(", ")
+        )),
+        None => Ok(names.split(',').map(Into::into).collect()),
+    }
+}
+
+/// Measures and prints the selected tables.
+pub fn run(plan: &Plan) {
+    let hosts = plan.largest(HOSTS).max(1_000);
+    let has = |name: &str| plan.shapes.is_empty() || plan.shapes.iter().any(|own| own == name);
+    thread::scope(|scope| {
+        // These monitors mostly wait, so they run beside the others.
+        let lasting = has(LASTING).then(|| scope.spawn(|| lasting::measure(hosts / 2)));
+        for dimension in DIMENSIONS.iter().filter(|own| has(own.name)) {
+            compare(dimension, hosts);
+        }
+        if let Some(lasting) = lasting {
+            println!("{}", lasting.join().expect("the measurement ends"));
+        }
+    });
+    if has(LIMIT) {
+        let groups = (heartprobe_fleet::MOST_GROUPS * hosts as usize / HOSTS as usize) as u32;
+        measure_limit(groups);
+    }
+}
+
+fn compare(dimension: &Dimension, hosts: u32) {
+    let low = (dimension.high)(hosts) / 10;
+    let shapes = [low, 10 * low].map(|value| (dimension.shape)(Shape::plain(hosts), value));
+    progress(dimension.name, shapes[0].hosts);
+    let costs = shapes.map(Costs::measure);
+    let mut table = table::new(&[
+        dimension.name,
+        &low.to_string(),
+        &(10 * low).to_string(),
+        "growth",
+    ]);
+    let mut steepest = 0.0_f64;
+    for (name, value, format, noise) in FIGURES {
+        let [low, high] = costs.each_ref().map(value);
+        let growth = if low.is_finite() {
+            high.max(noise) / low.max(noise)
+        } else {
+            low
+        };
+        steepest = steepest.max(growth);
+        if high > 0.0 {
+            table.add_row([name.into(), format(low), format(high), digits(growth)]);
+        }
+    }
+    let [low, high] = costs.each_ref().map(|own| own.calm.busiest());
+    table.add_row(["busiest other thread afterwards", &low, &high, ""]);
+    let mut aims = Aims(vec![at_most(
+        "steepest growth",
+        steepest,
+        MAX_GROWTH,
+        digits,
+    )]);
+    aims.0.extend(dimension.aim.map(|aim| aim(&costs)));
+    println!("{}\n\n{table}\n\n{aims}", shapes[0]);
+}
+
+/// Each group has ten hosts, which is the minimum for a mass failure.
+fn measure_limit(groups: u32) {
+    let shape = Shape {
+        groups,
+        dying: 2 * groups,
+        is_listed: false,
+        ..Shape::plain(10 * groups)
+    };
+    progress("the limit of groups", shape.hosts);
+    let costs = Costs::measure(shape);
+    let mut table = table::new(&["groups", &groups.to_string()]);
+    for (name, value, format, _) in FIGURES {
+        if value(&costs) > 0.0 {
+            table.add_row([name, &format(value(&costs))]);
+        }
+    }
+    table.add_row(["busiest other thread afterwards", &costs.calm.busiest()]);
+    println!("{shape}\n\n{table}\n\n{}", Aims(vec![verdict_aim(&costs)]));
+}
+
+fn verdict_aim(costs: &Costs) -> Aim {
+    at_most(
+        "time until all are seen dead",
+        costs.verdicts,
+        VERDICT_TIME,
+        time,
+    )
+}
