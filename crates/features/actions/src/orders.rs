@@ -436,6 +436,22 @@ impl Orders {
             .is_some_and(|own| own.orders.accepted_by.is_none_or(ReceiverId::is_real))
     }
 
+    /// Drops the waiting starts of a subject if they `are_needless`. A running one is not retried.
+    pub(crate) fn cancel_starts(
+        &mut self,
+        subject: &Subject,
+        are_needless: impl Fn(&TargetOrders) -> bool,
+    ) {
+        if let Some(own) = self
+            .all
+            .get_mut(subject)
+            .filter(|own| are_needless(&own.orders))
+        {
+            own.orders.waiting.truncate(own.is_running.into());
+            own.is_obsolete |= own.is_running;
+        }
+    }
+
     /// Keeps a new order from the other monitors until its first attempt has ended.
     pub fn withhold(&mut self, subject: &Subject) {
         if let Some(scheduled) = self.all.get_mut(subject) {

@@ -315,6 +315,11 @@ impl RuleRunner {
                 add_output(&mut event, live);
             }
             let subject = event.subject();
+            if event.action == ActionPhase::End && event.to == State::Up.into() {
+                self.orders.cancel_starts(&subject, |orders| {
+                    recovery_cancels_start(&self.rule, orders)
+                });
+            }
             let mut writer = OrderWriter::new(&self.rule, &mut self.orders, now);
             writer.add(event);
             dropped += writer.dropped;
@@ -387,11 +392,12 @@ impl RuleRunner {
                     || verdicts.still_holds(rule, wait, event, overview, observation, now))
         };
         let room = most.min(MAX_CONCURRENT - self.running);
-        let refreshes_alerts = self.refreshes_alerts();
         let may_start = |orders: &TargetOrders| {
-            let is_reminder = orders.waiting.is_empty() && !refreshes_alerts;
+            let is_needless = self.notices.is_recovering(&orders.newest.target)
+                && orders.newest.action == ActionPhase::Start
+                && recovery_cancels_start(rule, orders);
             (!self.is_cut_off || is_about_quorum(&orders.newest))
-                && !(is_reminder && self.notices.is_recovering(&orders.newest.target))
+                && !is_needless
                 && (leads || self.backup.may_send(orders, now))
                 && may_start(orders, still_holds)
         };
@@ -451,6 +457,14 @@ impl RuleRunner {
         self.share(now);
         fates
     }
+}
+
+/// Returns whether a start must not follow the recovery of its incident. A command may restart the
+/// hosts. A webhook still gets its first message, and Alertmanager needs the repetitions.
+fn recovery_cancels_start(rule: &ActionRule, orders: &TargetOrders) -> bool {
+    rule.action.webhook().is_none()
+        || orders.accepted_by.is_none_or(ReceiverId::is_real)
+            && rule.action.format() != Some(&MessageFormat::Alertmanager)
 }
 
 fn is_about_quorum(event: &ActionEvent) -> bool {

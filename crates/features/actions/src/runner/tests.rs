@@ -235,6 +235,35 @@ fn reminders_pause_while_all_hosts_are_back() {
 }
 
 #[test]
+fn only_the_first_message_to_a_webhook_is_retried_after_the_recovery() {
+    let failure = Err(FailureKind::Transient);
+    for (is_command, first, expected) in [
+        (true, failure, &[][..]),
+        (false, Ok(()), &[]),
+        (false, failure, &["start 1"]),
+    ] {
+        let mut leader = Leader::new(MessageFormat::Slack);
+        if is_command {
+            leader.runner = RuleRunner::new(0, ActionRule::pager("tell").into(), Arc::default());
+            leader.runner.leads = true;
+        }
+        Arc::make_mut(&mut leader.runner.rule).repeat = Some(Duration::from_secs(100));
+        leader.show([sized("a", 1)]);
+        leader.run(1, first);
+        assert!(!leader.run(200, failure).is_empty());
+        leader.show([sized("a", 0)]);
+        assert_eq!(leader.run(300, Ok(())), expected);
+        let mut ended = sized("a", 0);
+        (ended.headline.ended, ended.recovered) = (Some(1), Some(1));
+        leader
+            .live
+            .incidents
+            .publish(Vec::new(), vec![ended.into()]);
+        assert_eq!(leader.run(300, Ok(())), ["end 0"]);
+    }
+}
+
+#[test]
 fn another_routing_key_is_another_receiver_but_another_instance_is_not() {
     let mut leader = Leader::new(pagerduty("old"));
     leader.show([sized("a", 20)]);
