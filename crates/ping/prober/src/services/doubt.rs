@@ -74,6 +74,7 @@ impl Services {
                 if known.stray_until <= at {
                     known.first_stray_expiry = expiry;
                 }
+                known.stray_epoch = message.epoch;
                 known.stray_until = known
                     .stray_until
                     .max(expiry)

@@ -53,6 +53,8 @@ pub(crate) struct ServiceSession {
     pub(super) stray_until: Moment,
     /// When the first of an unbroken series of such beats expired.
     pub(super) first_stray_expiry: Moment,
+    /// The sender of the last such beat.
+    pub(super) stray_epoch: u32,
     /// A second sender, if there is one.
     pub(super) duplicate: Option<Box<DuplicateSender>>,
     /// The first beat of the current sender that counts.
@@ -101,6 +103,7 @@ impl ServiceSession {
             since: now,
             stray_until: Moment(0),
             first_stray_expiry: Moment(0),
+            stray_epoch: 0,
             duplicate: None,
             first_seq: 0,
             settled: 0,
@@ -289,7 +292,9 @@ impl ServiceSession {
             senders: std::mem::take(&mut memory.senders),
             ..SessionMemory::default()
         };
-        self.stray_until = Moment(0);
+        if self.stray_epoch == first.epoch {
+            self.stray_until = Moment(0);
+        }
         self.wants_acks = first.wants_ack();
         self.first_seq = first.seq;
         self.settled = first.seq;

@@ -243,6 +243,32 @@ fn sender_that_ran_beside_the_service_excuses_no_silence() {
 }
 
 #[test]
+fn sender_that_ran_beside_a_series_of_processes_excuses_no_silence() {
+    let mut world = listed(&["db", "db"]);
+    for second in 1..=900 {
+        if second < 400 {
+            let beat = sent(9, second);
+            world.receive(
+                Message {
+                    epoch: 100 + beat.seq,
+                    seq: 1,
+                    ..beat
+                },
+                0,
+            );
+        }
+        world.receive(
+            Message {
+                boot: 0,
+                ..sent(5, second)
+            },
+            NAT,
+        );
+    }
+    assert_eq!(doubts(&world, 900), [false, true]);
+}
+
+#[test]
 fn only_a_sender_of_the_same_boot_ends_an_outage() {
     for (boot, expected) in [(8, false), (0, false), (9, true)] {
         let mut world = listed(&["db", "db"]);
