@@ -9,11 +9,11 @@ use heartprobe_net::resolve::NameFollower;
 use heartprobe_verdicts::verdict::State;
 use tokio::sync::broadcast::Receiver;
 
-/// Rechecks the names of the hosts that have become critical since the last call.
+/// Rechecks the names of the hosts that have become critical or dead since the last call.
 pub fn recheck(events: &mut Receiver<Arc<Event>>, fleet: &Fleet, names: &NameFollower) {
     // In a large outage the stream drops events, which spares the DNS server.
     for event in (0..events.len()).filter_map(|_| events.try_recv().ok()) {
-        if event.to == Some(State::Critical)
+        if matches!(event.to, Some(State::Critical | State::Dead))
             && event.from != event.to
             && let Some(host) = fleet.find(event.subject.target())
             && let Some(target) = fleet.target(host)
