@@ -1,6 +1,13 @@
 //! Plays many scenarios, and shrinks those that fail.
 
-use std::{fmt, num::NonZero, sync::Mutex, thread};
+use std::{
+    env, fmt, fs,
+    hash::{DefaultHasher, Hasher as _},
+    num::NonZero,
+    path::Path,
+    sync::Mutex,
+    thread,
+};
 
 use crate::{
     check::{self, Violation},
@@ -20,6 +27,9 @@ pub struct Trial {
 impl Trial {
     pub fn of(scenario: Scenario) -> Self {
         let record = play(&scenario);
+        if let Some(folder) = env::var_os("HEARTPROBE_RECORD") {
+            write_record(Path::new(&folder), &scenario, &record);
+        }
         Self {
             violations: check::all(&scenario, &record),
             scenario,
@@ -63,6 +73,15 @@ impl fmt::Display for Trial {
             .iter()
             .try_for_each(|violation| writeln!(f, "> {violation}"))
     }
+}
+
+/// Writes all messages of a scenario to a file, so that `diff -r` can compare two builds.
+fn write_record(folder: &Path, scenario: &Scenario, record: &Record) {
+    let mut hasher = DefaultHasher::new();
+    hasher.write(scenario.to_string().as_bytes());
+    let file = folder.join(format!("{}-{:016x}", scenario.seed, hasher.finish()));
+    fs::create_dir_all(folder).unwrap();
+    fs::write(file, format!("{scenario}\n{record:#?}\n")).unwrap();
 }
 
 /// Returns the scenarios that are one step simpler. What follows the `failure` goes first.
