@@ -15,4 +15,5 @@ mod rules;
 mod scenarios;
 mod scopes;
 mod spreading;
+mod stages;
 mod world;

@@ -1,15 +1,17 @@
-//! What a tracker leaves for the next run. It is saved on disk: add fields with a default, and rename none.
+//! What a tracker leaves for the next run. It is saved on disk: add fields with a default, and
+//! rename none.
+
+pub mod hosts;
 
 use std::collections::BTreeMap;
 
 use heartprobe_fleet::TargetId;
 use serde::{Deserialize, Serialize};
 
+use self::hosts::SavedHosts;
 use super::{
-    Clock, findings,
-    hosts::SavedHosts,
-    open::{Member, OpenIncident, Subject},
-    paths,
+    life_cycle::{findings, paths},
+    values::{Clock, Member, OpenIncident, Subject},
 };
 use crate::{
     Incident, IncidentKind, IncidentScope, Pattern, Release, Severity, register::Register,

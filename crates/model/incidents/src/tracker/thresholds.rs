@@ -57,7 +57,7 @@ pub const MAX_TYPOS: usize = 2;
 pub const TRACE_TIME: Duration = Duration::from_mins(3);
 pub const MAX_TRACED: usize = 2_000;
 
-// Milder symptoms.
+// Degraded hosts.
 
 /// More unrelated hosts than this share the incident `other`, whatever `max_open` allows.
 pub const FLOOD_HOSTS: usize = 100;
@@ -75,3 +75,12 @@ pub const MAX_REMOVED: usize = 10_000;
 
 /// The loss or delay of an incident with more hosts than this is measured less than once a second.
 pub const MEASURED_PER_SECOND: u64 = 2_000;
+
+// Clusters.
+
+/// How much longer than the leader a follower waits before it opens an incident.
+pub const FOLLOWER_DELAY: Duration = Duration::from_secs(2);
+
+/// How long a monitor that was paused or could not judge listens to the others before it opens an
+/// incident.
+pub const CATCH_UP: Duration = Duration::from_secs(3);

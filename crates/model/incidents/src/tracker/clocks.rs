@@ -1,0 +1,253 @@
+//! Stage 2: what is wrong with a host, for how long, and is that excused?
+//!
+//! Only hosts that are not well, or have just been down, have a [`HostState`]. Later stages read
+//! this stage and the inventory through [`known::KnownHosts`].
+
+pub mod host;
+mod host_map;
+pub mod known;
+
+use std::{collections::BTreeSet, time::Duration};
+
+use probe_common::index::TargetIndex;
+
+use self::{host::HostState, host_map::HostMap};
+use super::{
+    inventory::{FirstVerdicts, Inventory, Listing, Returns},
+    thresholds::MEMORY,
+    values::{Claim, Clock, History, OpenIncident, Past, ServiceClocks, Step, class_of, sort},
+};
+use crate::{Headline, HostCondition, IncidentKind, Symptom};
+
+/// What has happened to hosts since the last step.
+pub struct Readings {
+    /// The hosts whose condition or settings have changed.
+    pub changed: Vec<TargetIndex>,
+    /// The new hosts that are up for the first time.
+    pub up: Vec<TargetIndex>,
+}
+
+#[derive(Debug, Default)]
+pub struct Clocks {
+    all: HostMap<Box<HostState>>,
+    /// The hosts with the symptom `disputed`.
+    pub disputed: BTreeSet<TargetIndex>,
+    next_sweep: Clock,
+}
+
+impl Clocks {
+    /// Reads the conditions that have changed. The `changed` hosts are read in any case.
+    pub fn read(
+        &mut self,
+        step: &Step<'_>,
+        inventory: &Inventory,
+        judged: &FirstVerdicts,
+        mut changed: Vec<TargetIndex>,
+        clock: Clock,
+    ) -> Readings {
+        for &(host, past, boot) in &judged.others {
+            let new = || HostState::new(HostCondition::Unknown, History::new(past, boot)).into();
+            self.all.get_or_insert_with(host, new);
+            changed.push(host);
+        }
+        let mut up = judged.up.clone();
+        let mut candidates = step
+            .view
+            .changed()
+            .unwrap_or_else(|| [self.all.hosts(), step.view.unwell()].concat());
+        candidates.extend(&changed);
+        sort(&mut candidates);
+        for host in candidates {
+            let was_new = self.history(host).is_new();
+            if inventory.unjudged(host).is_none() && self.read_host(step, host, clock) {
+                up.extend((was_new && !self.history(host).is_new()).then_some(host));
+                changed.push(host);
+            }
+        }
+        sort(&mut changed);
+        sort(&mut up);
+        self.sweep(clock, step.settings.resolve_after);
+        Readings { changed, up }
+    }
+
+    pub fn hosts(&self) -> Vec<TargetIndex> {
+        self.all.hosts()
+    }
+
+    pub const fn len(&self) -> usize {
+        self.all.len()
+    }
+
+    pub fn listings(&self) -> impl Iterator<Item = Listing> {
+        self.iter()
+            .map(|(host, own)| (host, own.history.past, own.history.boot))
+    }
+
+    /// Returns the hosts that miss pings but are not dead yet.
+    pub fn silent(&self) -> impl Iterator<Item = TargetIndex> {
+        let hosts = self.iter();
+        hosts.filter_map(|(host, state)| (state.condition == HostCondition::Silent).then_some(host))
+    }
+
+    /// Returns the dead services of a host that no page has named.
+    pub fn unannounced_services(&self, host: TargetIndex) -> impl Iterator<Item = &str> {
+        let has_symptom = self
+            .symptom(host)
+            .is_some_and(|own| own.kind.is_of_services());
+        self.get(host)
+            .filter(|_| has_symptom)
+            .into_iter()
+            .flat_map(|own| own.services.owed())
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = (TargetIndex, &HostState)> {
+        self.all.iter().map(|(host, state)| (host, &**state))
+    }
+
+    pub fn get(&self, host: TargetIndex) -> Option<&HostState> {
+        self.all.get(host).map(Box::as_ref)
+    }
+
+    pub fn condition(&self, host: TargetIndex) -> &HostCondition {
+        self.get(host)
+            .map_or(&HostCondition::Well, |state| &state.condition)
+    }
+
+    pub fn history(&self, host: TargetIndex) -> History {
+        self.get(host).map(|own| own.history).unwrap_or_default()
+    }
+
+    /// Returns the symptom that a host has now.
+    pub fn symptom(&self, host: TargetIndex) -> Option<&Symptom> {
+        let state = self.get(host)?;
+        let has_symptom = matches!(state.condition, HostCondition::Symptom(_));
+        state.symptom.as_ref().filter(|_| has_symptom)
+    }
+
+    /// Returns whether a host is dead, or about to be.
+    pub fn is_down(&self, host: TargetIndex) -> bool {
+        match self.condition(host) {
+            HostCondition::Symptom(symptom) => symptom.kind == IncidentKind::Down,
+            condition => *condition == HostCondition::Silent,
+        }
+    }
+
+    pub fn has_never_answered(&self, host: TargetIndex) -> bool {
+        self.history(host).past == Past::NeverAnswered
+    }
+
+    /// Reads the condition of a host, and returns whether it has changed.
+    fn read_host(&mut self, step: &Step<'_>, host: TargetIndex, clock: Clock) -> bool {
+        let Some(class) = class_of(step.view.fleet(), host) else {
+            return false;
+        };
+        let mut condition = step.view.condition(host);
+        let faults = ServiceClocks::faults(step.view, host, &condition);
+        if condition == HostCondition::Well
+            && faults.iter().all(Vec::is_empty)
+            && self.get(host).is_none()
+        {
+            return false;
+        }
+        let state = self.all.get_or_insert_with(host, || {
+            HostState::new(HostCondition::Well, History::default()).into()
+        });
+        let mut is_changed =
+            state
+                .services
+                .update(faults.as_deref(), clock, step.settings.resolve_after);
+        if let Some(symptom) = state.hidden_symptom(&condition, step.time) {
+            condition = HostCondition::Symptom(symptom);
+        }
+        is_changed |= condition != state.condition;
+        // Maintenance, or a pause of the tracker, can hide that a new host was up.
+        let may_hide = match &condition {
+            HostCondition::Symptom(own) => own.kind.is_silence(),
+            other => *other == HostCondition::Maintenance,
+        };
+        if may_hide && state.history.is_new() && step.view.has_ever_answered(host) {
+            state.history.note_answer();
+            is_changed = true;
+        }
+        if !is_changed {
+            return false;
+        }
+
+        state.condition = condition;
+        state.update(step, host, class, clock);
+        if state.is_over(clock, step.settings.resolve_after) {
+            self.all.remove(host);
+        }
+        if (self.symptom(host)).is_some_and(|own| own.kind == IncidentKind::Disputed) {
+            self.disputed.insert(host);
+        } else {
+            self.disputed.remove(&host);
+        }
+        true
+    }
+
+    /// Forgets the hosts that have long been well, now and then.
+    fn sweep(&mut self, clock: Clock, resolve_after: Duration) {
+        if self.next_sweep <= clock {
+            self.next_sweep = clock + MEMORY;
+            self.all.extract(|_, own| own.is_over(clock, resolve_after));
+        }
+    }
+
+    /// Notes which services of these hosts the `open` incidents have named.
+    pub fn note_pages(&mut self, open: &[OpenIncident], hosts: &[TargetIndex]) {
+        let mut with_services = Vec::new();
+        for &host in hosts {
+            if let Some(own) = self
+                .all
+                .get_mut(host)
+                .filter(|own| !own.services.is_empty())
+            {
+                own.services.forget_pages();
+                with_services.push(host);
+            }
+        }
+        for open in open.iter().take_while(|_| !with_services.is_empty()) {
+            for (host, claim) in open.among(&with_services) {
+                if let Some(own) = self.all.get_mut(host).filter(|_| claim == Claim::Explains) {
+                    own.services.note_page(open, host);
+                }
+            }
+        }
+    }
+
+    /// A monitor without history learns from the ticket of another that hosts have never answered.
+    pub fn note_joined(&mut self, headline: &Headline, hosts: &[TargetIndex]) {
+        if headline.kind == IncidentKind::Down && headline.pattern.ticket().is_some() {
+            for &host in hosts {
+                if let Some(own) = self.all.get_mut(host) {
+                    own.history.past = Past::NeverAnswered;
+                }
+            }
+        }
+    }
+
+    /// Gives returning hosts the clocks with which they left.
+    pub fn inherit(&mut self, returns: &Returns) {
+        for &host in &returns.hosts {
+            self.all.remove(host);
+        }
+        for (host, history, services) in &returns.inherited {
+            let state = HostState {
+                services: services.clone(),
+                ..HostState::new(HostCondition::Unknown, *history)
+            };
+            self.all.insert(*host, state.into());
+        }
+    }
+
+    /// Renumbers the hosts, and drops the removed ones.
+    pub fn follow(&mut self, follow: impl Fn(TargetIndex) -> Option<TargetIndex>) {
+        for (host, own) in self.all.extract(|host, _| follow(host) != Some(host)) {
+            if let Some(next) = follow(host) {
+                self.all.insert(next, own);
+            }
+        }
+        self.disputed = self.disputed.iter().copied().filter_map(follow).collect();
+    }
+}

@@ -1,0 +1,189 @@
+//! The clock of one host: when it runs, and which allowance excuses the host.
+
+use std::time::Duration;
+
+use heartprobe_fleet::Class;
+use probe_common::index::TargetIndex;
+
+use crate::{
+    HostCondition, IncidentKind, Symptom,
+    tracker::{
+        thresholds::{MAX_GATHER, MAX_UNJUDGED_LISTINGS, MAX_VERDICT_WAIT, MEMORY, UNWATCHED},
+        values::{Clock, Downtime, History, Past, ServiceClocks, Step},
+    },
+};
+
+#[derive(Clone, Debug)]
+pub struct HostState {
+    pub condition: HostCondition,
+    /// Its last symptom, dated from its first appearance. A host behind a dead parent gets a new
+    /// verdict when the parent returns.
+    pub symptom: Option<Symptom>,
+    /// When it missed the first ping of its outage, under its present name.
+    pub failed: Option<Clock>,
+    pub history: History,
+    pub services: ServiceClocks,
+    /// Until when its services may only be catching up, after it was unwatched or has restarted.
+    pub settled: Clock,
+}
+
+impl HostState {
+    pub const fn new(condition: HostCondition, history: History) -> Self {
+        Self {
+            condition,
+            symptom: None,
+            failed: None,
+            history,
+            services: ServiceClocks::new(),
+            settled: Clock::ZERO,
+        }
+    }
+
+    /// Returns whether its last verdict put it out of service.
+    pub fn is_out(&self) -> bool {
+        self.history.downtime.since().is_some()
+    }
+
+    /// Returns the time that counts towards its next page.
+    pub fn clock(&self) -> Downtime {
+        match &self.symptom {
+            Some(own) if own.kind.is_of_services() => {
+                self.services.own_clock().unwrap_or(self.history.downtime)
+            }
+            _ if self.history.allowance.is_zero() => self.history.downtime,
+            _ => self.history.silence,
+        }
+    }
+
+    /// Returns when its allowances end.
+    pub fn excused_until(&self) -> Clock {
+        let History {
+            boot,
+            silence,
+            allowance,
+            ..
+        } = self.history;
+        if self
+            .symptom
+            .as_ref()
+            .is_some_and(|own| own.kind.is_of_services())
+        {
+            return boot.max(self.settled);
+        }
+        let applies = !allowance.is_zero() && matches!(self.condition, HostCondition::Symptom(_));
+        silence
+            .reaches(allowance)
+            .filter(|_| applies)
+            .map_or(boot, |end| end.max(boot))
+    }
+
+    /// Returns whether it can be forgotten. The margin covers the time to detect a failure.
+    pub(super) fn is_over(&self, clock: Clock, resolve_after: Duration) -> bool {
+        self.condition == HostCondition::Well
+            && self.services.are_over(clock, resolve_after)
+            && !(self.history.downtime).counts_at(clock, resolve_after + MEMORY)
+    }
+
+    pub(super) fn update(
+        &mut self,
+        step: &Step<'_>,
+        host: TargetIndex,
+        class: &Class,
+        clock: Clock,
+    ) {
+        let since_first_miss = |pings| match pings {
+            ..2 => class.timeout,
+            _ => class.time_to_miss(pings).saturating_sub(class.interval),
+        };
+        let symptom = match &self.condition {
+            HostCondition::Unknown => return,
+            HostCondition::Silent => {
+                let missed = since_first_miss(u32::from(class.policy.critical_after));
+                // In a large outage, the tracker can read a verdict seconds late.
+                let verdict = clock.saturating_sub(step.view.silent_for(host));
+                self.failed.get_or_insert(verdict.saturating_sub(missed));
+                return;
+            }
+            HostCondition::Symptom(symptom) => Some(symptom),
+            _ => None,
+        };
+        let is_same = |last: &Symptom| {
+            symptom.is_some_and(|own| (last.kind, &last.service) == (own.kind, &own.service))
+        };
+        self.symptom = (self.symptom.take().filter(is_same)).or_else(|| symptom.cloned());
+        if symptom.is_none_or(|own| !own.kind.is_silence()) {
+            if self.history.silence.since().is_some() && !self.history.allowance.is_zero() {
+                self.settled = clock + MAX_VERDICT_WAIT;
+            }
+            self.history.silence.end(clock);
+        }
+        if symptom.is_none_or(|own| own.kind != IncidentKind::Unwatched) {
+            self.history.unjudged_listings = 0;
+        }
+        let Some(outage) = symptom.filter(|symptom| symptom.kind.is_outage()) else {
+            self.failed = None;
+            self.history.downtime.end(clock);
+            if self.condition != HostCondition::Maintenance {
+                self.history.note_answer();
+            }
+            return;
+        };
+        let verdict = clock.saturating_sub(step.age_of(outage.since));
+        let mut missed = since_first_miss(class.policy.dead_after);
+        if outage.kind.is_of_services() {
+            self.history.past = Past::Answered;
+        }
+        // Heartbeats do not follow the interval of pings.
+        if outage.service.is_some() || !class.services.is_empty() {
+            missed = missed.min(MAX_GATHER);
+        }
+        let failed = *self.failed.get_or_insert(verdict.saturating_sub(missed));
+        (self.history.downtime).begin(verdict, failed, step.settings.resolve_after);
+        if outage.kind.is_silence() {
+            self.history.silence.begin(
+                verdict,
+                failed.max(verdict.saturating_sub(missed)),
+                step.settings.resolve_after,
+            );
+        }
+        self.history.allowance = match outage.kind {
+            IncidentKind::Unwatched => UNWATCHED,
+            IncidentKind::Down => match step.view.restart_time(host) {
+                Some(time) if self.history.silence.is_repeated() => time,
+                // The verdict must come first, because it tells a dead host from a zombie.
+                Some(time) => time + MAX_VERDICT_WAIT,
+                None => Duration::ZERO,
+            },
+            _ => Duration::ZERO,
+        };
+    }
+
+    /// Returns the symptom that only the clocks show: a service that keeps restarting, or a host
+    /// that is never listed for long enough to get a verdict.
+    pub(super) fn hidden_symptom(&self, condition: &HostCondition, time: u64) -> Option<Symptom> {
+        let (kind, service) = match condition {
+            HostCondition::Unknown | HostCondition::Silent => (self.history.unjudged_listings
+                >= MAX_UNJUDGED_LISTINGS)
+                .then(|| (IncidentKind::Unwatched, Some(Symptom::UNREACHABLE.into())))?,
+            HostCondition::Symptom(own)
+                if own.kind.is_silence() || own.kind == IncidentKind::Zombie =>
+            {
+                return None;
+            }
+            _ => self.services.symptom()?,
+        };
+        let since = match (condition, &self.condition) {
+            (HostCondition::Symptom(own), _) | (_, HostCondition::Symptom(own))
+                if own.kind.is_outage() =>
+            {
+                own.since
+            }
+            _ => time,
+        };
+        Some(Symptom {
+            kind,
+            service,
+            since,
+        })
+    }
+}

@@ -1,0 +1,349 @@
+//! Stage 3: who must be announced now, and by which rule? `docs/incidents.md` numbers the rules.
+//!
+//! [`Due`] keeps the hosts that are [`waiting`] for an incident, their [`deadlines`], the
+//! [`census`] of their [`standing`], and the clocks of the [`groups`]. The functions in [`rules`],
+//! [`emergencies`], [`shortages`] and [`unprobed`] read that as [`facts`], and return who is due.
+
+pub mod census;
+pub mod deadlines;
+pub mod departures;
+pub mod emergencies;
+pub mod facts;
+mod flaps;
+mod gathering;
+pub mod groups;
+pub mod paging;
+mod restarts;
+pub mod rules;
+pub mod shortages;
+pub mod standing;
+pub mod unprobed;
+pub mod waiting;
+mod zones;
+
+use std::{collections::BTreeMap, time::Duration};
+
+use foldhash::HashMap;
+use probe_common::index::TargetIndex;
+
+use self::{
+    census::Census,
+    deadlines::Deadlines,
+    flaps::Flaps,
+    groups::Groups,
+    restarts::Restarts,
+    standing::{Occasion, Standing},
+    waiting::{Need, Phase, Waiting},
+    zones::Zones,
+};
+use super::{
+    clocks::known::KnownHosts,
+    inventory::change::FleetChange,
+    values::{Claim, Clock, Decision, Role, Step, Times, Topic, group_of},
+};
+use crate::{Headline, HostCondition, IncidentScope, Pattern, Rule};
+
+#[derive(Debug, Default)]
+pub struct Due {
+    pub waiting: Waiting,
+    pub census: Census,
+    pub deadlines: Deadlines,
+    pub groups: Groups,
+    pub restarts: Restarts,
+    pub flaps: Flaps,
+    zones: Zones,
+    /// When a leader must next apply the rules.
+    pub wake: Option<Clock>,
+    /// Increases whenever the state of a host may have changed.
+    pub revision: u64,
+    /// When the rules were last applied.
+    last_run: Clock,
+    /// The first and the last change of a host since then.
+    changed: Option<(Clock, Clock)>,
+}
+
+impl Due {
+    pub fn restore(deadlines: Deadlines, groups: Groups) -> Self {
+        Self {
+            deadlines,
+            groups,
+            ..Self::default()
+        }
+    }
+
+    /// Continues with a new fleet. Returns whether the unchanged hosts have kept their standing.
+    pub fn follow_fleet(
+        &mut self,
+        known: KnownHosts<'_>,
+        change: &FleetChange,
+        returned: &[TargetIndex],
+        clock: Clock,
+    ) -> bool {
+        self.flaps.follow(change);
+        self.waiting
+            .follow(&change.old, |host| change.follow(host), clock);
+        for host in returned {
+            self.waiting.hosts.remove(host);
+        }
+        let (census, topology) = (
+            std::mem::take(&mut self.census),
+            &known.inventory.settings.topology,
+        );
+        let patched = change
+            .changed
+            .as_ref()
+            .and_then(|changed| census.patched(known.fleet, topology, changed));
+        let is_patched = patched.is_some();
+        self.census = patched.unwrap_or_else(|| Census::new(known.fleet, topology));
+        let exists = |group: &str| {
+            self.census
+                .find(&IncidentScope::label("group", group))
+                .is_some()
+        };
+        self.deadlines.retain_groups(exists);
+        self.groups.times.retain(|group, _| exists(group));
+        for &(host, _, boot) in &known.inventory.unjudged {
+            let is_booting = !boot.is_zero();
+            self.count(known, host, Occasion::Listed { is_booting }, clock);
+        }
+        is_patched
+    }
+
+    /// Counts the new hosts that came up at once.
+    pub fn note_up(&mut self, known: KnownHosts<'_>, hosts: &[TargetIndex], clock: Clock) {
+        for &host in hosts {
+            self.count(known, host, Occasion::Listed { is_booting: false }, clock);
+        }
+    }
+
+    /// Updates which of these hosts wait for an incident, by the `claims` of the open ones.
+    pub fn update(
+        &mut self,
+        step: &Step<'_>,
+        known: KnownHosts<'_>,
+        hosts: &[TargetIndex],
+        claims: &HashMap<TargetIndex, (Claim, Pattern)>,
+        clock: Clock,
+    ) {
+        for &host in hosts {
+            self.update_host(known, host, claims.get(&host).copied(), clock);
+        }
+        self.groups.count(known, &self.census, step, clock);
+        self.changed.get_or_insert((clock, clock)).1 = clock;
+        self.note_change(clock);
+    }
+
+    fn update_host(
+        &mut self,
+        known: KnownHosts<'_>,
+        host: TargetIndex,
+        claim: Option<(Claim, Pattern)>,
+        clock: Clock,
+    ) {
+        let (fleet, state) = (known.fleet, known.clocks.get(host));
+        let claim = claim.filter(|own| {
+            own.0 != Claim::Explains || known.clocks.unannounced_services(host).next().is_none()
+        });
+        let is_elastic = known.is_elastic(host);
+        let condition = state.map_or(&HostCondition::Well, |own| &own.condition);
+        let topic = Topic::of_condition(condition);
+        let is_out = topic.as_ref().is_some_and(|own| own.kind.is_outage());
+        let is_explained = matches!(claim, Some((Claim::Explains, _)));
+        match topic
+            .zip(state)
+            .filter(|_| !is_explained && (is_out || !is_elastic))
+        {
+            Some((topic, state)) => self.waiting.note(host, topic, state, clock),
+            None => self.waiting.remove(fleet, host, clock),
+        }
+        if let Some((own, _)) = self.waiting.hosts.get_mut(&host).zip(claim) {
+            own.need = Need::StillDown;
+        }
+        if let Some(own) = self.waiting.hosts.get_mut(&host).filter(|_| is_elastic) {
+            own.need = Need::Elastic;
+        }
+        let history = known.history(host);
+
+        let (before, group) = (self.census.standing(host), group_of(fleet, host));
+        self.count(
+            known,
+            host,
+            Occasion::Changed(claim.map(|own| own.1)),
+            clock,
+        );
+        let standing = self.census.standing(host);
+        match (standing, history.downtime.since()) {
+            (Standing::Gathering | Standing::Announced, Some(death)) if !history.is_new() => {
+                let audience = known.audience(host);
+                self.deadlines.note_death((group, &audience), death, clock);
+            }
+            // On its way up, a host may pass through a time without a verdict.
+            (Standing::Up | Standing::Pending, _)
+                if before == Standing::Unannounced && history.allowance.is_zero() =>
+            {
+                self.restarts.expect(fleet, host, clock);
+            }
+            _ => {}
+        }
+        if standing == Standing::Up {
+            self.restarts.note_up(fleet, host, clock);
+        }
+    }
+
+    /// The only way to change the standing of a host.
+    fn count(
+        &mut self,
+        known: KnownHosts<'_>,
+        host: TargetIndex,
+        occasion: Occasion<'_>,
+        clock: Clock,
+    ) {
+        if let Some(standing) = standing::derive(known, &self.waiting, host, occasion, clock) {
+            self.census.set(host, standing);
+        }
+    }
+
+    fn note_change(&mut self, clock: Clock) {
+        self.wake = Some(self.wake.map_or(clock, |wake| wake.min(clock)));
+        self.revision += 1;
+    }
+
+    /// Notes which hosts a broken path explains.
+    pub fn cover(&mut self, covered: &[TargetIndex], clock: Clock) {
+        if self.waiting.cover(covered, clock) {
+            self.note_change(clock);
+        }
+    }
+
+    /// Returns whether the rules must be applied, by a monitor that decides with this `delay`.
+    pub fn is_awake(&self, clock: Clock, delay: Duration) -> bool {
+        let now = clock.saturating_sub(delay);
+        // A fresh verdict can make a page due at once, and a follower would race with the leader.
+        self.wake.is_some_and(|wake| wake <= now)
+            && self
+                .changed
+                .is_none_or(|(first, last)| now >= last.min(first + delay))
+    }
+
+    /// Ends the waits that are over, before the rules are applied.
+    pub fn begin_round(&mut self, step: &Step<'_>, known: KnownHosts<'_>, times: Times) {
+        self.changed = None;
+        self.flaps
+            .hold_back(&mut self.waiting, step.settings.resolve_after);
+        let gathered = gathering::finish(&mut self.waiting, known, step.role, times);
+        self.advance(known, &gathered, Phase::Gathered, times.now);
+        self.groups.count(known, &self.census, step, times.clock);
+    }
+
+    /// Notes that the search for a shared cause is over for some hosts. Returns the pages for
+    /// shared causes that are due, of those `found` now or earlier.
+    pub fn note_search(
+        &mut self,
+        known: KnownHosts<'_>,
+        topic: &Topic,
+        searched: &[TargetIndex],
+        found: Vec<Decision>,
+        now: Clock,
+    ) -> Vec<Decision> {
+        self.advance(known, searched, Phase::Searched, now);
+        deadlines::await_shared(&mut self.waiting, &self.deadlines, known, topic, found, now)
+    }
+
+    fn advance(&mut self, known: KnownHosts<'_>, hosts: &[TargetIndex], phase: Phase, now: Clock) {
+        for &host in hosts {
+            if let Some(own) = self.waiting.hosts.get_mut(&host) {
+                own.phase = phase;
+                self.count(known, host, Occasion::Gathered, now);
+            }
+        }
+    }
+
+    /// Sets when the rules must next be applied, at the latest at one of the `timers`.
+    pub fn end_round(
+        &mut self,
+        role: Role,
+        known: KnownHosts<'_>,
+        times: Times,
+        timers: &[Option<Clock>],
+    ) {
+        let hosts = self
+            .waiting
+            .iter()
+            .filter_map(|(host, own)| match own.phase {
+                Phase::Gathering => gathering::end_of(&self.waiting, known, host, role, times),
+                _ if own.need == Need::Elastic => None,
+                Phase::Gathered => Some(times.now),
+                Phase::Searched if own.shared.is_some() => deadlines::shared_deadline(known, host),
+                Phase::Searched => Some(self.deadlines.deadline(known, host)?.0),
+            });
+        let own = [
+            self.zones.next_timer(times.now),
+            self.groups.next_due(times.now),
+        ];
+        self.wake = own
+            .iter()
+            .chain(timers)
+            .flatten()
+            .copied()
+            .chain(hosts)
+            .min();
+        self.last_run = times.now;
+        self.census.settle();
+    }
+
+    /// Notes that an incident now counts these hosts.
+    pub fn note_joined(
+        &mut self,
+        known: KnownHosts<'_>,
+        headline: &Headline,
+        hosts: &[TargetIndex],
+        clock: Clock,
+    ) {
+        self.note_change(clock);
+        for &host in hosts {
+            self.waiting.remove(known.fleet, host, clock);
+            self.count(known, host, Occasion::Joined(headline), clock);
+        }
+    }
+
+    /// Counts a page towards the backoff of its groups, and towards a spreading outage.
+    pub fn note_page(
+        &mut self,
+        known: KnownHosts<'_>,
+        headline: &Headline,
+        hosts: &[TargetIndex],
+        opened: Clock,
+    ) {
+        if !headline.kind.is_outage() || headline.pattern != Pattern::Outage {
+            return;
+        }
+        let audience = known.audience_of(headline);
+        let mut has_silent: BTreeMap<_, bool> = BTreeMap::new();
+        for &host in hosts {
+            let found = has_silent.entry(group_of(known.fleet, host)).or_default();
+            *found = *found
+                || *known.clocks.condition(host) == HostCondition::Silent
+                    && !known.clocks.history(host).is_new()
+                    && known.audience(host) == audience;
+        }
+        for (group, has_silent) in has_silent {
+            // Otherwise, a backoff that this page starts would be over before the verdict.
+            if has_silent {
+                self.deadlines
+                    .note_death((group, &audience), opened, opened);
+            }
+            self.deadlines.note_page((group, &audience), opened);
+        }
+        if headline.rule == Rule::Half {
+            self.zones
+                .note_emergency(&self.census, hosts, &audience, opened);
+        }
+    }
+
+    /// Returns whether an allowance is running out.
+    pub fn is_counting(&self, known: KnownHosts<'_>, clock: Clock) -> bool {
+        let has_allowance =
+            |&host| !known.clocks.history(host).allowance.is_zero() && !known.is_elastic(host);
+        self.groups.next_due(clock).is_some() || self.waiting.hosts.keys().any(has_allowance)
+    }
+}

@@ -1,0 +1,179 @@
+//! Rules 1 and 2: the deadline of a host, and the backoff that extends it.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use probe_common::index::TargetIndex;
+use serde::{Deserialize, Serialize};
+
+use super::waiting::Waiting;
+use crate::{
+    Rule,
+    tracker::{
+        clocks::known::KnownHosts,
+        thresholds::{BACKOFF_PAGES, BACKOFF_QUIET, MEMORY},
+        values::{Audience, Clock, Decision, Topic, class_of, group_of},
+    },
+};
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Backoff {
+    audience: Audience,
+    /// The recent pages. The backoff is on while there are [`BACKOFF_PAGES`].
+    pages: Vec<Clock>,
+    last_death: Clock,
+}
+
+impl Backoff {
+    fn end(&self) -> Option<Clock> {
+        (self.pages.len() >= BACKOFF_PAGES).then(|| self.last_death + BACKOFF_QUIET)
+    }
+}
+
+/// The backoffs by the names of their groups. They are saved on disk.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Deadlines {
+    backoffs: BTreeMap<String, Vec<Backoff>>,
+}
+
+impl Deadlines {
+    /// Returns when a host is due if it stays down.
+    pub fn deadline(&self, known: KnownHosts<'_>, host: TargetIndex) -> Option<(Clock, Rule)> {
+        let (class, downtime) = (
+            class_of(known.fleet, host)?,
+            known.clocks.get(host)?.clock(),
+        );
+        let plain = downtime.reaches(class.incident_after)?;
+        let extended = downtime.reaches(class.incident_after + class.incident_backoff)?;
+        Some(match self.backoff_end(known, host) {
+            Some(end) if end > plain => (extended.min(end), Rule::Backoff),
+            _ => (plain, Rule::Deadline),
+        })
+    }
+
+    pub fn is_in_backoff(&self, known: KnownHosts<'_>, host: TargetIndex, clock: Clock) -> bool {
+        self.backoff_end(known, host) > Some(clock)
+    }
+
+    /// Returns when the backoff of a host ends, unless another host of its group dies.
+    fn backoff_end(&self, known: KnownHosts<'_>, host: TargetIndex) -> Option<Clock> {
+        let (class, audience) = (class_of(known.fleet, host)?, known.audience(host));
+        let mut backoffs = self.backoffs.get(group_of(known.fleet, host))?.iter();
+        let end = backoffs.find(|own| own.audience == audience)?.end();
+        end.filter(|_| !class.incident_backoff.is_zero())
+    }
+
+    fn backoff(&mut self, (group, audience): (&str, &Audience)) -> &mut Backoff {
+        let backoffs = self.backoffs.entry(group.to_owned()).or_default();
+        let at = backoffs.iter().position(|own| own.audience == *audience);
+        let at = at.unwrap_or_else(|| {
+            backoffs.push(Backoff {
+                audience: audience.clone(),
+                pages: Vec::new(),
+                last_death: Clock::ZERO,
+            });
+            backoffs.len() - 1
+        });
+        &mut backoffs[at]
+    }
+
+    pub fn note_death(&mut self, of: (&str, &Audience), at: Clock, clock: Clock) {
+        let backoff = self.backoff(of);
+        if backoff.end().is_some_and(|end| end <= clock) {
+            backoff.pages.clear();
+        }
+        backoff.last_death = backoff.last_death.max(at);
+    }
+
+    pub fn note_page(&mut self, of: (&str, &Audience), at: Clock) {
+        let backoff = self.backoff(of);
+        // The last backoff may have ended while the hosts of this page were waiting.
+        if backoff.end().is_some_and(|end| end <= at) {
+            backoff.pages.clear();
+        }
+        if backoff.end().is_none() {
+            backoff.pages.push(at);
+            // An adopted incident may be older than the known ones.
+            let newest = backoff.pages.iter().fold(at, |one, &other| one.max(other));
+            backoff.pages.retain(|&page| newest <= page + MEMORY);
+        }
+    }
+
+    pub fn retain_groups(&mut self, exists: impl Fn(&str) -> bool) {
+        self.backoffs.retain(|group, _| exists(group));
+    }
+}
+
+/// Returns when a host is due if it has failed together with others.
+pub fn shared_deadline(known: KnownHosts<'_>, host: TargetIndex) -> Option<Clock> {
+    let class = class_of(known.fleet, host)?;
+    known
+        .clocks
+        .get(host)?
+        .clock()
+        .reaches(class.shared_incident_after.min(class.incident_after))
+}
+
+/// Holds back the pages for a shared cause until `shared_incident_after`. Returns the other
+/// decisions, and those whose wait is over.
+pub fn await_shared(
+    waiting: &mut Waiting,
+    deadlines: &Deadlines,
+    known: KnownHosts<'_>,
+    topic: &Topic,
+    mut decisions: Vec<Decision>,
+    now: Clock,
+) -> Vec<Decision> {
+    let must_wait = |own: &mut Decision| {
+        let wait = |&host: &TargetIndex| {
+            class_of(known.fleet, host).is_some_and(|class| {
+                !class
+                    .shared_incident_after
+                    .min(class.incident_after)
+                    .is_zero()
+            })
+        };
+        own.rule == Rule::SharedCause && own.hosts.iter().all(wait)
+    };
+    for decision in decisions.extract_if(.., must_wait).collect::<Vec<_>>() {
+        let scope = Arc::new(decision.scope);
+        for host in decision.hosts {
+            waiting
+                .hosts
+                .entry(host)
+                .and_modify(|own| own.shared = Some(scope.clone()));
+        }
+    }
+    let mut outages: BTreeMap<_, Decision> = BTreeMap::new();
+    for (host, own) in waiting.iter().filter(|(_, own)| own.topic == *topic) {
+        if let Some(scope) = &own.shared {
+            let new = || Decision::new(Rule::SharedCause, topic, (**scope).clone(), Vec::new());
+            outages
+                .entry(scope.to_string())
+                .or_insert_with(new)
+                .hosts
+                .push(host);
+        }
+    }
+    for outage in outages.into_values() {
+        if outage
+            .hosts
+            .iter()
+            .any(|&host| shared_deadline(known, host).is_some_and(|due| due <= now))
+        {
+            for &host in &outage.hosts {
+                waiting
+                    .hosts
+                    .entry(host)
+                    .and_modify(|own| own.shared = None);
+            }
+            // A host that is left alone, or in a backoff by now, has its usual deadline.
+            let is_eager = outage
+                .hosts
+                .iter()
+                .any(|&host| !deadlines.is_in_backoff(known, host, now));
+            decisions.extend((is_eager && outage.hosts.len() > 1).then_some(outage));
+        }
+    }
+    decisions
+}

@@ -1,0 +1,81 @@
+//! Writes the records of hosts that leave, which say whether a page is still owed.
+
+use heartprobe_fleet::{Group, label_texts};
+use probe_common::index::TargetIndex;
+
+use super::{census::Census, standing::Standing};
+use crate::{
+    HostCondition, IncidentKind,
+    tracker::{
+        clocks::known::KnownHosts,
+        inventory::records::HostRecord,
+        thresholds::MAX_REMOVED,
+        values::{Clock, Past, RemovedHost},
+    },
+};
+
+/// Describes hosts that have `left`, or else are saved for the next run.
+pub fn records_of(
+    known: KnownHosts<'_>,
+    census: &Census,
+    hosts: impl Iterator<Item = TargetIndex>,
+    left: Option<Clock>,
+    (clock, time): (Clock, u64),
+) -> impl Iterator<Item = (u64, HostRecord)> {
+    let (fleet, mut room) = (known.fleet, MAX_REMOVED);
+    let groups: Vec<_> = (fleet.groups.iter().map(|own| Group::key(&own.name))).collect();
+    let departure = move |host| {
+        let target = fleet.target(host)?;
+        let (state, unjudged) = (known.clocks.get(host), known.inventory.unjudged(host));
+        let mut history = state
+            .map(|own| own.history)
+            .or(unjudged)
+            .unwrap_or_default();
+        let is_unjudged =
+            unjudged.is_some() || state.is_some_and(|own| own.condition == HostCondition::Silent);
+        if left.is_some() && !history.allowance.is_zero() {
+            history.silence.end(clock);
+        }
+        if left.is_some() && is_unjudged {
+            history.unjudged_listings = history.unjudged_listings.saturating_add(1);
+        }
+        // Discovery may drop a host before its verdict, so a silent one counts too.
+        let is_unannounced = match census.standing(host) {
+            Standing::Gathering | Standing::Unannounced => true,
+            Standing::Pending => history.downtime.since().is_some() && history.boot <= clock,
+            _ => false,
+        } && history.past != Past::NeverAnswered
+            && (history.downtime.since().is_none() || history.allowance.is_zero())
+            && !known.is_elastic(host);
+        let removed = (is_unannounced && room > 0).then(|| {
+            room -= 1;
+            let group = [("group".into(), fleet.group_of(target).name.clone())];
+            let domains = census.domains_of(host).iter();
+            Box::new(RemovedHost {
+                id: fleet.id_of(target),
+                labels: label_texts(fleet.all_labels_of(target).chain(&group)),
+                domains: domains.map(|&own| census[own].scope.clone()).collect(),
+                audience: known.audience(host),
+                since: known.clocks.symptom(host).map_or(time, |own| own.since),
+            })
+        });
+        let is_unwatched = state
+            .and_then(|own| own.symptom.as_ref())
+            .is_some_and(|own| own.kind == IncidentKind::Unwatched);
+        let is_announced = census.standing(host) == Standing::Announced;
+        let departure = HostRecord {
+            has_failed: !is_announced
+                && history.past != Past::NeverAnswered
+                && history.downtime.since().is_some()
+                && (is_unwatched || history.allowance.is_zero()),
+            services: state.map(|own| own.services.clone()).unwrap_or_default(),
+            left,
+            history,
+            is_announced,
+            removed,
+            ..HostRecord::of(target, groups[fleet.class_of(target).group as usize])
+        };
+        Some((fleet.key_of(target), departure))
+    };
+    hosts.filter_map(departure)
+}

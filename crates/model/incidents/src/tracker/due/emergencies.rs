@@ -1,0 +1,120 @@
+//! Rule 3: failure domains in which so many hosts have failed that nothing waits.
+
+use std::cmp::Reverse;
+
+use probe_common::index::TargetIndex;
+
+use super::{census::DomainIndex, facts::Facts, standing::Standing};
+use crate::{IncidentScope, Rule, tracker::values::Audience};
+
+pub const NEVER_ANSWERED: &[Standing] = &[Standing::Unanswered, Standing::Stale];
+
+/// A failure domain that must page now, for these hosts.
+pub struct DueDomain {
+    pub rule: Rule,
+    pub domain: DomainIndex,
+    pub hosts: Vec<TargetIndex>,
+}
+
+/// Returns the domain with the most unannounced hosts.
+pub fn largest(facts: &Facts<'_>) -> Option<DueDomain> {
+    use Standing::{Announced, Gathering, Stale, Unannounced, Unanswered};
+    let census = facts.census;
+    let mut emergencies = Vec::new();
+    for number in census.changed() {
+        let domain = &census[number];
+        let new = domain.count(&[Unannounced, Unanswered]) + domain.removed;
+        let needs_stale = !domain.is_emergency_with(&[]);
+        // Stale inventory is judged when a time to boot ends, and is excused afterwards.
+        if !needs_stale
+            || domain.count(&[Unanswered]) > 0 && domain.is_emergency_with(NEVER_ANSWERED)
+        {
+            let is_label = matches!(domain.scope, IncidentScope::Labels(_));
+            let rank = (
+                Reverse(new),
+                domain.listed(),
+                !is_label,
+                domain.scope.to_string(),
+            );
+            emergencies.push((needs_stale, rank, number));
+        }
+    }
+    emergencies.sort_unstable();
+    let spreading = emergencies.first().map(|_| facts.spreading());
+    let spreading = spreading.unwrap_or_default();
+    for (needs_stale, _, number) in emergencies {
+        let mut hosts = members_of(facts, number, &[Unannounced, Gathering]);
+        if needs_stale {
+            hosts.extend(members_of(facts, number, NEVER_ANSWERED));
+            return Some(DueDomain {
+                rule: Rule::HalfUnanswered,
+                domain: number,
+                hosts,
+            });
+        }
+        let domain = &census[number];
+        let is_part = domain.wider.is_some() || matches!(domain.scope, IncidentScope::Parent(_));
+        let wider = hosts
+            .first()
+            .and_then(|&host| wider_zone(facts, host, &spreading));
+        let Some(wider) = wider.filter(|&wider| {
+            is_part
+                && domain.removed == 0
+                && domain.listed() < census[wider].listed()
+                && (hosts.iter()).all(|&host| wider_zone(facts, host, &spreading) == Some(wider))
+        }) else {
+            return Some(DueDomain {
+                rule: Rule::Half,
+                domain: number,
+                hosts,
+            });
+        };
+        if 2 * census[wider].count(&[Announced, Stale, Unannounced]) >= census[wider].listed() {
+            return Some(DueDomain {
+                rule: Rule::Spreading,
+                domain: wider,
+                hosts,
+            });
+        }
+    }
+    None
+}
+
+pub fn may_be_emergency(facts: &Facts<'_>, host: TargetIndex) -> bool {
+    let census = facts.census;
+    let mut domains = census.domains_of(host).iter();
+    domains.any(|&domain| census[domain].is_emergency_with(&[Standing::Gathering]))
+}
+
+/// Returns the wider zone as which a host pages, if its own zone is a further one to fall there.
+pub fn wider_zone(
+    facts: &Facts<'_>,
+    host: TargetIndex,
+    spreading: &[(DomainIndex, Audience)],
+) -> Option<DomainIndex> {
+    let census = facts.census;
+    census.domains_of(host).iter().find_map(|&zone| {
+        let wider = census[zone].wider.filter(|_| !spreading.is_empty())?;
+        (census[zone].is_emergency_with(&[Standing::Gathering])
+            && spreading.contains(&(wider, facts.known.audience(host))))
+        .then_some(wider)
+    })
+}
+
+fn members_of(facts: &Facts<'_>, domain: DomainIndex, standings: &[Standing]) -> Vec<TargetIndex> {
+    let mut hosts = failing(facts, standings);
+    hosts.retain(|&host| facts.census.domains_of(host).contains(&domain));
+    hosts
+}
+
+/// Returns the failing hosts that have one of these standings.
+pub fn failing(facts: &Facts<'_>, standings: &[Standing]) -> Vec<TargetIndex> {
+    let census = facts.census;
+    let mut hosts: Vec<_> = facts.waiting.iter().map(|(host, _)| host).collect();
+    if standings.contains(&Standing::Stale) {
+        let all = facts.clocks.hosts().into_iter();
+        hosts.extend(all.filter(|&host| census.standing(host) == Standing::Stale));
+    }
+    hosts.retain(|&host| standings.contains(&census.standing(host)));
+    hosts
+}

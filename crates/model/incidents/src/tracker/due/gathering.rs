@@ -1,0 +1,97 @@
+//! Ends the seconds for which a host waits for the other verdicts of its outage.
+
+use probe_common::index::TargetIndex;
+
+use super::waiting::{Need, Phase, Waiting};
+use crate::{
+    IncidentKind,
+    tracker::{
+        clocks::known::KnownHosts,
+        thresholds::MAX_REJOIN_WAIT,
+        values::{Clock, Past, Role, Times, Topic, class_of},
+    },
+};
+
+/// Returns when a host has waited long enough; `None` if it has no symptom yet.
+pub fn end_of(
+    waiting: &Waiting,
+    known: KnownHosts<'_>,
+    host: TargetIndex,
+    role: Role,
+    times: Times,
+) -> Option<Clock> {
+    let own = waiting.get(host)?;
+    let (class, history) = (class_of(known.fleet, host)?, known.clocks.history(host));
+    let gathered = waiting.gathered(own, class, &history)?;
+    // In a cluster, a monitor can have verdicts before it has pinged all hosts.
+    let pings = match (role, own.topic.kind, history.past) {
+        (Role::Alone, ..) => return Some(gathered),
+        // The host may only lack a verdict because the quorum was lost.
+        (_, IncidentKind::Unwatched, _) => class.policy.dead_after,
+        // The page of a new monitor must count the hosts behind a dead switch.
+        (.., Past::Unknown) => class.policy.critical_after.into(),
+        _ => return Some(gathered),
+    };
+    let judged = times.watching + class.time_to_miss(pings);
+    Some(judged.clamp(gathered, gathered + MAX_REJOIN_WAIT))
+}
+
+/// Returns the hosts whose wait is over.
+pub fn finish(
+    waiting: &mut Waiting,
+    known: KnownHosts<'_>,
+    role: Role,
+    times: Times,
+) -> Vec<TargetIndex> {
+    let now = times.now;
+    let gathering = waiting
+        .iter()
+        .filter(|(_, own)| own.phase == Phase::Gathering);
+    let mut hosts: Vec<_> = gathering.map(|(host, _)| host).collect();
+    hosts.retain(|&host| end_of(waiting, known, host, role, times).is_some_and(|due| due <= now));
+    // New hosts go on together, or a ticket for the first would precede the page for all.
+    if hosts
+        .iter()
+        .any(|&host| known.clocks.has_never_answered(host))
+    {
+        hosts.extend(waiting.select(&Topic::DOWN, |own| {
+            own.need == Need::NeverAnswered && own.hold <= now
+        }));
+    }
+    hosts.extend(end_allowances_with(waiting, known, &hosts, now));
+    hosts
+}
+
+/// The clocks of one outage drift apart by a few pings. Ends the allowances that would run out
+/// soon after those of the `due` hosts, so that all are judged together, and returns their hosts.
+fn end_allowances_with(
+    waiting: &mut Waiting,
+    known: KnownHosts<'_>,
+    due: &[TargetIndex],
+    now: Clock,
+) -> Vec<TargetIndex> {
+    let clocks = known.clocks;
+    let allowance = due
+        .iter()
+        .map(|&host| clocks.history(host).allowance)
+        .max()
+        .unwrap_or_default();
+    let mut hosts = Vec::new();
+    for (&host, own) in waiting
+        .hosts
+        .iter_mut()
+        .take_while(|_| !allowance.is_zero())
+    {
+        let history = clocks.history(host);
+        if own.phase == Phase::Gathering
+            && own.since.is_some()
+            && own.hold <= now + history.allowance / 4
+            && history.allowance.abs_diff(allowance) < allowance / 4
+            && (own.topic.kind == IncidentKind::Unwatched || history.silence.is_repeated())
+        {
+            own.hold = own.hold.min(now);
+            hosts.push(host);
+        }
+    }
+    hosts
+}

@@ -1,0 +1,95 @@
+//! How a host counts in the census.
+
+use probe_common::index::TargetIndex;
+
+use super::waiting::{Need, Phase, Waiting};
+use crate::{
+    Headline, HostCondition, IncidentKind, Pattern,
+    tracker::{
+        clocks::known::KnownHosts,
+        values::{Clock, Topic},
+    },
+};
+
+/// What a host means for the contract.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Standing {
+    /// It is not known to be out of service.
+    Up,
+    /// It is silent, or waits a few seconds for the other verdicts of its outage.
+    Gathering,
+    Unannounced,
+    /// It has never answered, and its time to boot has just ended.
+    Unanswered,
+    /// It has never answered, and a ticket counts it.
+    Stale,
+    Announced,
+    /// It is out of service, and its group is elastic.
+    Elastic,
+    /// It has an allowance, or has had no verdict since it was down.
+    Pending,
+    Maintenance,
+}
+
+/// Why a host's standing is derived again.
+#[derive(Clone, Copy)]
+pub enum Occasion<'a> {
+    /// The host was added, and has no symptom yet.
+    Listed {
+        is_booting: bool,
+    },
+    /// Its condition has changed, or the incident that counts it, which has this pattern.
+    Changed(Option<Pattern>),
+    /// Its wait for the other verdicts of its outage is over.
+    Gathered,
+    Joined(&'a Headline),
+}
+
+/// Returns the standing of a host; `None` if it keeps its present one.
+pub fn derive(
+    known: KnownHosts<'_>,
+    waiting: &Waiting,
+    host: TargetIndex,
+    occasion: Occasion<'_>,
+    clock: Clock,
+) -> Option<Standing> {
+    Some(match occasion {
+        Occasion::Listed { is_booting: true } => Standing::Pending,
+        Occasion::Listed { is_booting: false } => Standing::Up,
+        Occasion::Changed(counted_by) => {
+            let (state, condition) = (known.clocks.get(host), known.clocks.condition(host));
+            let may_be_out = Topic::of_condition(condition).is_some_and(|own| own.kind.is_outage())
+                || known.history(host).is_new()
+                || state.is_some_and(|own| own.failed.is_some() || own.is_out());
+            match (counted_by, waiting.get(host)) {
+                _ if *condition == HostCondition::Maintenance => Standing::Maintenance,
+                _ if !may_be_out => Standing::Up,
+                (_, Some(own)) if own.need == Need::Elastic && own.phase > Phase::Gathering => {
+                    Standing::Elastic
+                }
+                (Some(Pattern::NeverAnswered), _) => Standing::Stale,
+                (Some(_), _) => Standing::Announced,
+                (None, Some(own)) if own.is_unannounced(clock) => match own.phase {
+                    Phase::Gathering => Standing::Gathering,
+                    _ => Standing::Unannounced,
+                },
+                (None, _) => Standing::Pending,
+            }
+        }
+        Occasion::Gathered => {
+            let own = waiting.get(host)?;
+            match own.need {
+                Need::Elastic => Standing::Elastic,
+                Need::NeverAnswered if own.topic.kind == IncidentKind::Unwatched => Standing::Stale,
+                Need::NeverAnswered => Standing::Unanswered,
+                _ if own.is_unannounced(clock) => Standing::Unannounced,
+                _ => return None,
+            }
+        }
+        Occasion::Joined(headline) => match headline.pattern.ticket() {
+            Some(_) if known.clocks.get(host).is_some() => Standing::Stale,
+            _ if headline.kind.is_outage() => Standing::Announced,
+            _ => return None,
+        },
+    })
+}

@@ -1,0 +1,275 @@
+//! Hosts without an incident, and the seconds for which they wait for others that fail with them.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use heartprobe_fleet::{Class, Fleet, TargetId};
+use probe_common::index::TargetIndex;
+
+use crate::{
+    HostCondition, IncidentKind, IncidentScope,
+    tracker::{
+        clocks::host::HostState,
+        thresholds::{GATHER_QUIET, MAX_GATHER, MAX_REJOIN_WAIT, MAX_VERDICT_WAIT},
+        values::{Clock, History, Past, Role, Step, Times, Topic},
+    },
+};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Phase {
+    /// Other hosts of its outage may still be without a verdict.
+    Gathering,
+    /// The search for a shared cause is due.
+    Gathered,
+    /// It waits for its deadline.
+    Searched,
+}
+
+/// Why a host needs an incident.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Need {
+    Failure,
+    NeverAnswered,
+    /// Another monitor has ended its incident.
+    Orphan,
+    /// The other hosts of its incident have recovered.
+    StillDown,
+    /// It needs none, and only waits until it counts against the `min_up` of its group.
+    Elastic,
+}
+
+/// A host that no incident explains.
+#[derive(Clone, Debug)]
+pub struct Candidate {
+    pub topic: Topic,
+    pub need: Need,
+    pub phase: Phase,
+    /// Since when it has waited with its symptom; `None`: it is only silent, or suspect.
+    pub since: Option<Clock>,
+    /// Until then it has an allowance, or a less severe symptom that a flapping scope explains.
+    pub hold: Clock,
+    /// The scope with which it has failed, while it waits for `shared_incident_after`.
+    pub shared: Option<Arc<IncidentScope>>,
+    /// Whether another monitor has said that it has not paged yet.
+    pub is_owed: bool,
+    /// Whether a broken path explains it.
+    is_covered: bool,
+}
+
+impl Candidate {
+    /// Returns whether the contract owes it a page at `clock`, or will after its verdict.
+    pub fn is_unannounced(&self, clock: Clock) -> bool {
+        self.topic.kind.is_outage()
+            && matches!(self.need, Need::Failure | Need::Orphan)
+            && self.hold <= clock
+    }
+
+    fn waited(&self, clock: Clock) -> Option<Duration> {
+        let since = self.since.filter(|_| self.is_unannounced(clock))?;
+        Some(clock.saturating_sub(since.max(self.hold)))
+    }
+}
+
+#[derive(Debug, Default)]
+pub struct Waiting {
+    pub(super) hosts: BTreeMap<TargetIndex, Candidate>,
+    /// When a host with each kind of symptom last arrived.
+    arrivals: BTreeMap<IncidentKind, Clock>,
+    /// The longest of the waits that are over.
+    longest: Option<(Duration, TargetId)>,
+}
+
+impl Waiting {
+    /// Notes the state of a host that lacks an incident.
+    pub fn note(&mut self, host: TargetIndex, topic: Topic, state: &HostState, clock: Clock) {
+        let before = self.hosts.remove(&host);
+        // A change from one kind of outage to another does not restart the wait.
+        let outage = before
+            .as_ref()
+            .filter(|own| own.topic.kind.is_outage() && state.is_out());
+        let since = outage.and_then(|own| own.since);
+        let (hold, is_unwatched) = (state.excused_until(), topic.kind == IncidentKind::Unwatched);
+        // The verdicts that end an allowance early are gathered like any others.
+        let is_cut_short = |own: &Candidate| {
+            state.is_out() && state.history.allowance.is_zero() && own.hold > clock.max(hold)
+        };
+        let since = since.filter(|_| !is_unwatched && !before.as_ref().is_some_and(is_cut_short));
+        let was_out = outage.is_some();
+        let before = before.filter(|own| own.topic == topic && !is_cut_short(own));
+        let mut own = before.unwrap_or_else(|| {
+            self.arrivals.insert(topic.kind, clock);
+            Candidate {
+                topic,
+                need: Need::Failure,
+                phase: Phase::Gathering,
+                since,
+                // Behind a parent that has returned, a host is unwatched until its next answer.
+                hold: if was_out {
+                    clock + MAX_VERDICT_WAIT
+                } else {
+                    hold
+                },
+                shared: None,
+                is_owed: false,
+                is_covered: false,
+            }
+        });
+        own.hold = match own.phase {
+            Phase::Gathering if is_unwatched => hold.max(own.hold.min(clock + MAX_VERDICT_WAIT)),
+            Phase::Gathering => hold,
+            _ => hold.min(own.hold),
+        };
+        own.need = match own.need {
+            _ if state.history.past == Past::NeverAnswered => Need::NeverAnswered,
+            _ if is_unwatched && state.history.past == Past::Unknown => Need::NeverAnswered,
+            Need::Orphan => Need::Orphan,
+            _ => Need::Failure,
+        };
+        // A dead host that answers a ping now and then is still out of service.
+        if matches!(state.condition, HostCondition::Symptom(_))
+            || state.is_out() && own.since.is_some() && state.history.allowance.is_zero()
+        {
+            own.since.get_or_insert(clock);
+        } else {
+            (own.since, own.phase) = (None, Phase::Gathering);
+        }
+        self.hosts.insert(host, own);
+    }
+
+    /// Notes which hosts a broken path explains. Their wait starts again when it no longer does.
+    /// Returns whether that has changed.
+    pub fn cover(&mut self, covered: &[TargetIndex], clock: Clock) -> bool {
+        let mut is_changed = false;
+        for (host, own) in &mut self.hosts {
+            let is_covered = covered.binary_search(host).is_ok();
+            is_changed |= std::mem::replace(&mut own.is_covered, is_covered) != is_covered;
+            if is_covered {
+                own.since = Some(clock);
+            }
+        }
+        is_changed
+    }
+
+    pub fn follow(
+        &mut self,
+        old: &Fleet,
+        follow: impl Fn(TargetIndex) -> Option<TargetIndex>,
+        clock: Clock,
+    ) {
+        self.longest = self.longest(old, clock);
+        let hosts = std::mem::take(&mut self.hosts).into_iter();
+        self.hosts = hosts
+            .filter_map(|(host, own)| Some((follow(host)?, own)))
+            .collect();
+    }
+
+    pub fn get(&self, host: TargetIndex) -> Option<&Candidate> {
+        self.hosts.get(&host)
+    }
+
+    pub fn is_at(&self, host: TargetIndex, phase: Phase) -> bool {
+        self.get(host).is_some_and(|own| own.phase == phase)
+    }
+
+    pub fn waits_since(&self, host: TargetIndex) -> Option<Clock> {
+        self.get(host)?.since
+    }
+
+    /// Returns the hosts with this symptom that no incident of hosts explains.
+    pub fn with_kind(&self, kind: IncidentKind) -> impl Iterator<Item = TargetIndex> {
+        self.hosts.iter().filter_map(move |(&host, own)| {
+            (own.topic.kind == kind && own.since.is_some()).then_some(host)
+        })
+    }
+
+    /// Notes that another monitor has ended the incident of these hosts.
+    pub fn note_orphans(&mut self, orphans: &[TargetIndex]) {
+        for host in orphans {
+            if let Some(own) = self.hosts.get_mut(host)
+                && own.need == Need::Failure
+            {
+                own.need = Need::Orphan;
+            }
+        }
+    }
+
+    /// Notes after a start which hosts have not paged. The peers that know may fail at any time.
+    pub fn note_owed(&mut self, step: &Step<'_>, times: Times) {
+        if step.role != Role::Alone && times.clock < times.watching + MAX_REJOIN_WAIT {
+            for (&host, own) in &mut self.hosts {
+                own.is_owed |= step.view.is_unannounced_elsewhere(host);
+            }
+        }
+    }
+
+    pub fn remove(&mut self, fleet: &Fleet, host: TargetIndex, clock: Clock) {
+        let waited = self.hosts.remove(&host).and_then(|own| own.waited(clock));
+        if waited > self.longest.as_ref().map(|longest| longest.0) {
+            self.longest = waited.zip(fleet.target(host).map(|target| fleet.id_of(target)));
+        }
+    }
+
+    /// Returns the longest time that a host has been unannounced.
+    pub fn longest(&self, fleet: &Fleet, clock: Clock) -> Option<(Duration, TargetId)> {
+        let waits = self
+            .iter()
+            .filter_map(|(host, own)| Some((own.waited(clock)?, host)));
+        let longest = waits.max();
+        let longest =
+            longest.and_then(|(time, host)| Some((time, fleet.id_of(fleet.target(host)?))));
+        longest.max(self.longest.clone())
+    }
+
+    /// Returns the hosts that wait with a symptom, or are about to, in ascending order.
+    pub fn iter(&self) -> impl Iterator<Item = (TargetIndex, &Candidate)> {
+        let hosts = self.hosts.iter();
+        hosts.filter_map(|(&host, own)| (!own.is_covered).then_some((host, own)))
+    }
+
+    /// Returns the `wanted` hosts with a symptom, in ascending order.
+    pub fn select(&self, topic: &Topic, wanted: impl Fn(&Candidate) -> bool) -> Vec<TargetIndex> {
+        let hosts = self
+            .iter()
+            .filter(|(_, own)| own.topic == *topic && wanted(own));
+        hosts.map(|(host, _)| host).collect()
+    }
+
+    /// Returns the symptoms that hosts wait with, the worst first.
+    pub fn topics(&self) -> Vec<Topic> {
+        let mut topics = Vec::new();
+        for (_, own) in self.iter() {
+            if !topics.contains(&own.topic) {
+                topics.push(own.topic.clone());
+            }
+        }
+        topics.sort();
+        topics
+    }
+
+    /// Returns when the scope of a host's failure is visible; `None` if it has no symptom yet.
+    pub fn gathered(&self, own: &Candidate, class: &Class, history: &History) -> Option<Clock> {
+        let (since, kind) = (own.since?, own.topic.kind);
+        // Hosts that fail together are pinged up to an interval apart. By default all are
+        // critical before the first is dead.
+        let notice = match kind {
+            IncidentKind::Down => {
+                let critical = class.time_to_miss(class.policy.critical_after.into());
+                let warning = class.time_to_miss(class.policy.dead_after);
+                (class.interval).saturating_sub(warning.saturating_sub(critical)) * 4 / 5
+            }
+            // Another monitor may see that zones are cut apart, and needs time to say so.
+            IncidentKind::Disputed => class.interval.min(MAX_GATHER) * 2 + MAX_GATHER * 2,
+            _ => class.interval.min(MAX_GATHER) * 4 / 5,
+        };
+        let last = self
+            .arrivals
+            .get(&kind)
+            .map_or(since, |&last| last.max(since));
+        let complete = last + GATHER_QUIET.min(class.interval);
+        let latest = since + MAX_GATHER.min(class.interval.max(GATHER_QUIET));
+        let gathered = complete.min(latest).max(since + notice);
+        let overdue = history
+            .overdue(class)
+            .map_or(gathered, |overdue| overdue.max(since));
+        Some(gathered.min(overdue).max(own.hold))
+    }
+}

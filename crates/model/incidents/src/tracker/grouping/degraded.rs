@@ -1,0 +1,61 @@
+//! Incidents of hosts that are in service, but lossy, slow, flapping or disputed. These symptoms
+//! appear gradually, so an incident takes in further hosts of its scope for as long as it lasts.
+
+use probe_common::index::TargetIndex;
+
+use super::{machines, scopes};
+use crate::{
+    IncidentScope, Rule,
+    search::Finding,
+    tracker::{
+        due::{facts::Facts, waiting::Phase},
+        thresholds::{FLOOD_HOSTS, MIN_PARTIAL_SCOPES},
+        values::{Decision, Topic, has, sort},
+    },
+};
+
+pub fn decide(facts: &Facts<'_>, topic: &Topic, due: &[TargetIndex]) -> Vec<Decision> {
+    if due.is_empty() {
+        return Vec::new();
+    }
+    let bad = facts.waiting.select(topic, |own| {
+        own.phase > Phase::Gathering || own.hold <= facts.now
+    });
+    let (mut findings, mut lone) = scopes::find(facts, topic, &bad);
+    let decide = |scope, hosts| Decision::new(Rule::Immediate, topic, scope, hosts);
+    // If several scopes are each under 5 % affected, blame none.
+    let is_sparse = |finding: &Finding| 20 * (finding.hosts.len() as u32) < finding.size;
+    let is_scattered = findings.iter().filter(|own| is_sparse(own)).count() >= MIN_PARTIAL_SCOPES;
+    let mut decisions = Vec::new();
+    if is_scattered || lone.len() > FLOOD_HOSTS.max(facts.step.settings.max_open) {
+        let sparse = findings.extract_if(.., |own| is_scattered && is_sparse(own));
+        lone.extend(sparse.flat_map(|finding| finding.hosts));
+        sort(&mut lone);
+        decisions.push(decide(IncidentScope::Other, std::mem::take(&mut lone)));
+    }
+    decisions.extend(
+        findings
+            .into_iter()
+            .map(|own| Decision::of(Rule::Immediate, topic, own)),
+    );
+    let open = facts.open.iter().filter(|open| {
+        let own = open.headline();
+        topic.matches(own) && !own.is_single() && open.takes_hosts()
+    });
+    let mut open: Vec<_> = open
+        .filter(|open| open.headline().scope != IncidentScope::Other)
+        .collect();
+    open.sort_by_key(|open| open.headline().total);
+    for hosts in machines::split(facts.fleet, topic, &lone) {
+        let wider = open.iter().find(|open| {
+            !open.has_any(&hosts) && scopes::within(facts, open.headline(), &hosts) == hosts
+        });
+        let wider = wider.map(|open| open.headline().scope.clone());
+        decisions.push(decide(
+            wider.unwrap_or_else(|| machines::scope(facts.fleet, &hosts)),
+            hosts,
+        ));
+    }
+    decisions.retain(|own| own.hosts.iter().any(|&host| has(due, host)));
+    decisions
+}

@@ -1,0 +1,309 @@
+//! Writes the headline of a new incident of hosts.
+
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use probe_common::index::TargetIndex;
+
+use super::parents;
+use crate::{
+    Headline, IncidentKind, IncidentScope, Pattern, Rule, ServiceFault, Severity, text,
+    tracker::{
+        due::{facts::Facts, standing::Standing},
+        thresholds::MAX_NAMES,
+        values::{Decision, group_of, has},
+    },
+};
+
+/// Returns the headline for the hosts of one owner, without an id.
+pub fn headline(facts: &Facts<'_>, decision: &Decision) -> Headline {
+    let Decision {
+        rule,
+        topic,
+        scope,
+        hosts,
+        ..
+    } = decision;
+    let (kind, step, domains) = (topic.kind, facts.step, facts.domains());
+    let removed = || decision.removed.iter().map(|(_, host)| host);
+    let measured = step
+        .view
+        .measure(kind, hosts)
+        .filter(|_| *scope != IncidentScope::Other);
+    let usual = measured.and_then(|measured| measured.severity(scope));
+    let usual = usual.unwrap_or(kind.default_severity());
+    let severities = hosts
+        .iter()
+        .map(|&host| step.settings.severity(facts.fleet, host, kind, usual));
+    let severities = severities.chain(removed().map(|host| host.audience.severity));
+    let severity = severities.max().unwrap_or(Severity::Info);
+    let (pattern, severity) = match (rule, scope) {
+        (Rule::Restarts, _) => (Pattern::Restarts, severity.min(Severity::Warning)),
+        (Rule::NeverAnswered, IncidentScope::Fleet) => {
+            (Pattern::NeverAnswered, severity.min(Severity::Warning))
+        }
+        _ => (Pattern::Outage, severity),
+    };
+
+    let (extent, mut inside) = (domains.extent(scope), hosts.clone());
+    let is_in_scope = domains.scope_filter(scope);
+    inside.retain(|&host| is_in_scope(host));
+    let count = (hosts.len() + removed().len()) as u32;
+    let total = match scope {
+        IncidentScope::Target(_) => 1,
+        IncidentScope::Other => 0,
+        _ => domains.size(&extent) + count - inside.len() as u32 - replaced(facts, decision),
+    };
+    let count = if total > 1 { count.min(total) } else { count };
+    // A dead parent outside the scope would take the scope's own labels away.
+    let mut labels = shared_labels(
+        facts,
+        if inside.is_empty() { hosts } else { &inside },
+        decision,
+    );
+    if pattern != Pattern::Outage || !kind.is_outage() {
+        // Any host of the scope may join later.
+        let shared = domains.shared_labels(&extent);
+        labels.retain(|name, _| {
+            shared.contains_key(name) || step.settings.owner_label.as_ref() == Some(name)
+        });
+    }
+    if let IncidentScope::Target(id) = scope {
+        labels.insert("target".to_owned(), id.target.to_string());
+    }
+    let service = topic.service.as_deref().map(str::to_owned);
+    labels.extend(
+        service
+            .clone()
+            .map(|service| ("service".to_owned(), service)),
+    );
+    let cause = pattern.ticket().map(str::to_owned);
+    let cause = cause.or_else(|| measured.map(|measured| measured.to_string()));
+    let symptoms = hosts.iter().filter_map(|&host| facts.clocks.symptom(host));
+    let times = symptoms
+        .map(|own| own.since)
+        .chain(removed().map(|host| host.since));
+    Headline {
+        service,
+        total,
+        count,
+        cause: cause.unwrap_or_else(|| cause_with_services(facts, decision, total)),
+        labels,
+        pattern,
+        rule: *rule,
+        ..Headline::draft(
+            kind,
+            scope.clone(),
+            severity,
+            times.fold(step.time, u64::min),
+            step.time,
+        )
+    }
+}
+
+/// Returns the labels that these hosts and the removed ones of a decision share, with `group`.
+fn shared_labels(
+    facts: &Facts<'_>,
+    hosts: &[TargetIndex],
+    decision: &Decision,
+) -> BTreeMap<String, String> {
+    let mut removed = decision.removed.iter().map(|(_, host)| &host.labels);
+    let mut shared = match hosts {
+        [] => removed.next().cloned().unwrap_or_default(),
+        _ => facts.domains().labels_of(hosts),
+    };
+    for labels in removed {
+        shared.retain(|name, value| labels.get(name) == Some(value));
+    }
+    shared
+}
+
+/// Returns how many removed hosts of a decision already have a replacement in its scope.
+fn replaced(facts: &Facts<'_>, decision: &Decision) -> u32 {
+    let domains = facts.domains();
+    let extent = domains.extent(&decision.scope);
+
+    let unjudged = facts
+        .inventory
+        .unjudged
+        .iter()
+        .filter(|own| facts.clocks.get(own.0).is_none());
+    let new = facts
+        .clocks
+        .listings()
+        .chain(unjudged.copied())
+        .filter(|&(host, _, boot)| {
+            !boot.is_zero()
+                && facts.census.standing(host) != Standing::Stale
+                && domains.contains(&extent, host)
+        });
+    new.take(decision.removed.len()).count() as u32
+}
+
+fn cause_with_services(facts: &Facts<'_>, decision: &Decision, total: u32) -> String {
+    let cause = cause(facts, decision, total).unwrap_or_default();
+    let owed = decision
+        .hosts
+        .iter()
+        .flat_map(|&host| facts.clocks.unannounced_services(host));
+    let mut owed: BTreeSet<_> = owed.collect();
+    let has_probe = owed.remove(ServiceFault::PROBE);
+    // The verdict on a host names only the first service that died there.
+    let is_telling = !decision.is_single()
+        || has_probe
+        || owed.len() == 1 && owed.iter().all(|name| cause.contains(name));
+    if owed.is_empty() || is_telling && decision.topic.service.is_some() {
+        return cause;
+    }
+    let verb = if owed.len() == 1 { "is" } else { "are" };
+    let dead = format!(
+        "{} {verb} dead",
+        text::names(owed.into_iter().map(str::to_owned), MAX_NAMES)
+    );
+    if is_telling && !cause.is_empty() {
+        format!("{cause}; {dead}")
+    } else {
+        dead
+    }
+}
+
+fn cause(facts: &Facts<'_>, decision: &Decision, total: u32) -> Option<String> {
+    let Decision { topic, hosts, .. } = decision;
+    let parent =
+        parents::dead_parent(facts, topic, hosts).and_then(|(own, _)| facts.fleet.target(own));
+    Some(match (&decision.scope, decision.rule, parent) {
+        (IncidentScope::Other, ..) => format!("newest: {}", names(facts, decision)),
+        (.., Some(parent)) => format!("behind {}", parent.label()),
+        (IncidentScope::Target(id), ..) => {
+            // With the other kinds the verdict is `up`, and its cause says nothing.
+            let is_telling = topic.kind.is_outage() || topic.kind == IncidentKind::Slow;
+            let cause = facts.step.view.cause(facts.fleet.find(id)?);
+            cause.filter(|_| is_telling)?.to_string()
+        }
+        (_, Rule::NoneUp, _) => "no host of the group has been up for five minutes".to_owned(),
+        _ if !decision.removed.is_empty() => format!(
+            "{}{}; {} removed from the inventory while down",
+            text::NAMELY,
+            names(facts, decision),
+            text::number(decision.removed.len() as u32)
+        ),
+        _ if topic.kind == IncidentKind::Down
+            && (hosts.iter()).all(|&host| facts.clocks.history(host).is_new()) =>
+        {
+            let names = (hosts.len() <= MAX_NAMES).then(|| names(facts, decision));
+            names.map_or_else(
+                || "none of them has answered yet".to_owned(),
+                |names| format!("no answer yet from {names}"),
+            )
+        }
+        _ => {
+            let (count, total) = (hosts.len(), total as usize);
+            let is_part = 2 * count < total || count <= MAX_NAMES && count < total;
+            let names = (topic.kind.is_outage() && is_part).then(|| names(facts, decision));
+            format!("{}{}", text::NAMELY, names?)
+        }
+    })
+}
+
+/// Names the hosts that are news, and among them first those that may wait the least.
+fn names(facts: &Facts<'_>, decision: &Decision) -> String {
+    let fleet = facts.fleet;
+    let mut targets: Vec<_> = decision
+        .hosts
+        .iter()
+        .filter_map(|&host| Some((host, fleet.target(host)?)))
+        .collect();
+    targets.sort_by_cached_key(|&(host, target)| {
+        let class = fleet.class_of(target);
+        // The host that stayed down must not be lost among those that are rebooting.
+        let deadline = (decision.rule == Rule::Backoff)
+            .then(|| Some(facts.deadlines.deadline(facts.known, host)?.0));
+        let deadline = deadline.flatten().unwrap_or(Duration::MAX);
+        let is_news = facts.waiting.get(host).is_some();
+        (
+            Reverse(is_news),
+            deadline,
+            class.incident_after + class.incident_backoff,
+        )
+    });
+    let name = |at: usize| match targets.get(at) {
+        Some((_, target)) => target.label().to_string(),
+        None => decision.removed[at - targets.len()].1.id.target.to_string(),
+    };
+    text::names(
+        (0..targets.len() + decision.removed.len()).map(name),
+        MAX_NAMES,
+    )
+}
+
+/// Rule 4: adds how many hosts of the scope are down in all. For one host that is its group.
+pub fn add_total(facts: &Facts<'_>, draft: &mut Headline, own: &Decision, whole: &Decision) {
+    use Standing::{Announced, Pending, Stale, Unannounced, Unanswered};
+    let (census, number) = (facts.census, text::number);
+    if let IncidentScope::Target(id) = &own.scope {
+        let name = &id.group;
+        let group = census.find(&IncidentScope::label("group", name));
+        if let Some(group) = group.map(|at| &census[at]).filter(|own| own.listed() > 1) {
+            let clocks = facts
+                .clocks
+                .iter()
+                .take_while(|_| group.count(&[Pending]) > 0);
+            let booting = clocks.filter(|&(host, own)| {
+                census.standing(host) == Pending
+                    && own.is_out()
+                    && own.history.is_new()
+                    && group_of(facts.fleet, host) == &**name
+            });
+            let down = group
+                .count(&[Unannounced, Unanswered, Announced, Stale])
+                .max(1)
+                + booting.count() as u32;
+            let down = down.min(group.listed());
+            draft.tally = format!(
+                "now {} of {} down in {name}",
+                number(down),
+                number(group.listed())
+            );
+        }
+    } else {
+        let domains = facts.domains();
+        let is_in_scope = domains.scope_filter(&own.scope);
+        let others = facts.clocks.iter().filter(|&(host, state)| {
+            (state.is_out() || census.standing(host) == Announced || has(&whole.hosts, host))
+                && is_in_scope(host)
+                && !has(&own.hosts, host)
+        });
+        let removed = (whole.removed.len() - own.removed.len()) as u32;
+        draft.down = draft.count + removed + others.count() as u32;
+        draft.total += removed * u32::from(own.scope != IncidentScope::Other);
+        let total = Some(draft.total).filter(|&total| total > 0);
+        draft.down = total.map_or(draft.down, |total| draft.down.min(total));
+        if draft.down > draft.count || total.is_none() {
+            let total = total.unwrap_or(domains.hosts).max(draft.down);
+            draft.tally = format!("now {} of {} down", number(draft.down), number(total));
+            if let Some(label) = &facts.step.settings.owner_label
+                && draft.total > 0
+                && (removed > 0 || whole.hosts.iter().any(|&host| !has(&own.hosts, host)))
+            {
+                let owner = draft.labels.get(label).map_or_else(
+                    || format!("without {label}"),
+                    |owner| format!("with {label}={owner}"),
+                );
+                draft.tally = format!(
+                    "{}{}{} {owner}",
+                    draft.tally,
+                    text::INCLUDING,
+                    number(draft.count)
+                );
+            }
+        }
+    }
+    // Alert rules show the cause, also those that users have copied from an earlier release.
+    let parts = [&*draft.cause, &draft.tally]
+        .into_iter()
+        .filter(|part| !part.is_empty());
+    draft.cause = parts.collect::<Vec<_>>().join("; ");
+}

@@ -1,0 +1,240 @@
+//! Finds the hosts whose verdict came after the page for their outage. They join it without a page.
+
+use std::{cell::LazyCell, collections::BTreeSet, time::Duration};
+
+use probe_common::index::TargetIndex;
+
+use super::{
+    machines::{self, Machine},
+    parents, scopes,
+};
+use crate::{
+    Headline, IncidentKind, IncidentScope, Pattern, Rule, ServiceFault,
+    tracker::{
+        due::{
+            emergencies,
+            facts::Facts,
+            standing::Standing,
+            waiting::{Need, Phase},
+        },
+        thresholds::{CATCH_UP, LARGE_OUTAGE, MIN_SHARED_HOSTS, OUTAGE_INTERVALS},
+        values::{Clock, Decision, OpenIncident, Past, Role, Topic, class_of, interval_of, recent},
+    },
+};
+
+/// The hosts that have just failed, and the incidents that they may belong to.
+pub struct Latecomers {
+    /// Positions of open incidents, the narrowest first.
+    pub incidents: Vec<usize>,
+    hosts: Vec<TargetIndex>,
+    machines: Vec<(Machine, TargetIndex)>,
+}
+
+impl Latecomers {
+    pub fn find(facts: &Facts<'_>) -> Self {
+        let (waiting, clock) = (facts.waiting.iter(), facts.clock);
+        let waiting = waiting.filter(|(_, own)| {
+            own.phase == Phase::Gathering
+                && (own.hold <= clock || own.topic.kind == IncidentKind::Unwatched)
+        });
+        let (mut hosts, mut window) = (Vec::new(), Duration::ZERO);
+        let mut machines = Vec::new();
+        for (host, own) in waiting {
+            hosts.push(host);
+            machines.push((machines::key(facts.fleet, &own.topic, host), host));
+            window = match own.need {
+                Need::Orphan | Need::StillDown => Duration::MAX,
+                _ => window.max(verdict_window(facts, host)),
+            };
+        }
+        machines.sort_unstable();
+        let recent = recent(facts.open, facts.clock, window).filter(|(_, open)| {
+            !hosts.is_empty() && open.takes_hosts() && open.headline().is_of_hosts()
+        });
+        let mut recent: Vec<_> = recent.map(|(at, _)| at).collect();
+        recent.sort_by_key(|&at| facts.open[at].headline().width());
+        Self {
+            incidents: recent,
+            hosts,
+            machines,
+        }
+    }
+
+    /// Returns the hosts that belong to the incident at this position, and still wait.
+    pub fn of(&self, facts: &Facts<'_>, at: usize) -> Vec<TargetIndex> {
+        let (open, headline) = (&facts.open[at], facts.open[at].headline());
+        let mut members = if headline.is_single() {
+            let machine = open
+                .affected()
+                .next()
+                .map(|own| machines::key(facts.fleet, &Topic::of(headline), own));
+            let first = self.machines.partition_point(|own| Some(own.0) < machine);
+            let same = self.machines[first..]
+                .iter()
+                .take_while(|own| Some(own.0) == machine);
+            same.map(|own| own.1).collect()
+        } else {
+            scopes::within(facts, headline, &self.hosts)
+        };
+        members
+            .retain(|&host| facts.known.reaches(headline, host) && belongs_to(facts, open, host));
+        let named: BTreeSet<_> = open
+            .services
+            .values()
+            .flatten()
+            .map(String::as_str)
+            .collect();
+        if !named.is_empty() && !named.contains(ServiceFault::PROBE) {
+            members.retain(|&host| {
+                facts
+                    .clocks
+                    .unannounced_services(host)
+                    .all(|own| own == ServiceFault::PROBE || named.contains(own))
+            });
+        }
+        members
+    }
+}
+
+fn belongs_to(facts: &Facts<'_>, open: &OpenIncident, host: TargetIndex) -> bool {
+    let (headline, past) = (open.headline(), facts.clocks.history(host).past);
+    let Some(own) = facts
+        .waiting
+        .get(host)
+        .filter(|_| open.member(host).is_none())
+    else {
+        return false;
+    };
+    // A firewall that rejects probes sends too few errors for all hosts behind it.
+    let is_rejected = (headline.kind, own.topic.kind) == (IncidentKind::Down, IncidentKind::Zombie)
+        && facts
+            .clocks
+            .unannounced_services(host)
+            .any(|own| own == ServiceFault::PROBE);
+    let is_recent = facts.clock <= open.opened + verdict_window(facts, host);
+    let was_missed = open.is_adopted && open.opened <= facts.watching;
+    let has_one_cause =
+        reported_half(headline) || !headline.scope.is_unbounded() && headline.rule != Rule::Backoff;
+
+    match own.need {
+        Need::Elastic => false,
+        _ if !facts.known.has_labels(headline, host) => false,
+        _ if !own.topic.matches(headline) && !is_rejected => false,
+        _ if headline.pattern != Pattern::Outage => {
+            headline.pattern == Pattern::NeverAnswered
+                && was_missed
+                && past == Past::Unknown
+                && is_undated(facts, host)
+        }
+        _ if !own.topic.kind.is_outage() => {
+            let is_late = facts.clock <= open.opened + verdict_window(facts, host) / 4;
+            is_late || reported_half(headline) || own.need == Need::Orphan
+        }
+        _ if was_missed && past != Past::NeverAnswered && is_undated(facts, host) => true,
+        _ if !failed_with(facts, headline, open.opened, host) => false,
+        Need::NeverAnswered => is_recent && headline.rule == Rule::HalfUnanswered,
+        Need::Failure if past == Past::Unknown && headline.rule == Rule::ColdStart => is_recent,
+        Need::Failure => is_recent && has_one_cause,
+        Need::Orphan | Need::StillDown => has_one_cause,
+    }
+}
+
+/// Returns whether a page reported at least half of a shared scope as down.
+fn reported_half(headline: &Headline) -> bool {
+    // The total of unwatched hosts is only their own number.
+    (headline.kind != IncidentKind::Unwatched || headline.total >= MIN_SHARED_HOSTS)
+        && !headline.is_single()
+        && (1..=2 * headline.down.max(headline.count)).contains(&headline.total)
+}
+
+/// The contract's second exception: returns whether a host failed in time to belong to a page.
+pub fn failed_with(
+    facts: &Facts<'_>,
+    headline: &Headline,
+    opened: Clock,
+    host: TargetIndex,
+) -> bool {
+    let intervals = if reported_half(headline) || is_cut_off(facts, headline, opened, host) {
+        OUTAGE_INTERVALS
+    } else {
+        // A large outage strains the monitor, and an excused ping dates a failure too late.
+        u32::from(headline.count >= LARGE_OUTAGE)
+    };
+    let failed = facts.clocks.get(host).and_then(|own| own.failed);
+    failed.is_none_or(|failed| failed <= opened + interval_of(facts.fleet, host) * intervals)
+}
+
+/// Returns whether a page reported the death of a host's parent. When a shard fails over, the
+/// hosts behind it get their verdicts late. A parent that died long ago may only ignore pings.
+fn is_cut_off(facts: &Facts<'_>, headline: &Headline, opened: Clock, host: TargetIndex) -> bool {
+    let has_just_died = |parent| {
+        let failed = facts.clocks.get(parent).and_then(|own| own.failed);
+        let window = interval_of(facts.fleet, parent) * OUTAGE_INTERVALS;
+        failed.is_some_and(|failed| opened <= failed + window)
+    };
+    facts.step.role != Role::Alone
+        && matches!(headline.scope, IncidentScope::Parent(_))
+        && headline.kind == IncidentKind::Down
+        && facts
+            .fleet
+            .target(host)
+            .and_then(|own| parents::outermost_dead(facts, facts.fleet.parents(own.class)))
+            .is_some_and(has_just_died)
+}
+
+/// Returns whether a host may have failed, and paged, while this monitor was not watching.
+pub fn is_undated(facts: &Facts<'_>, host: TargetIndex) -> bool {
+    let watching = facts.watching + CATCH_UP + interval_of(facts.fleet, host);
+    facts.clocks.get(host).is_some_and(|own| {
+        own.history.past == Past::Unknown || own.failed.is_some_and(|failed| failed <= watching)
+    }) && !facts.step.view.is_unannounced_elsewhere(host)
+        && facts.waiting.get(host).is_none_or(|own| !own.is_owed)
+}
+
+/// Returns for how long after a page the verdict on a host of its outage can arrive.
+fn verdict_window(facts: &Facts<'_>, host: TargetIndex) -> Duration {
+    class_of(facts.fleet, host).map_or(Duration::ZERO, |class| {
+        class.time_to_miss(class.policy.dead_after) + class.interval * OUTAGE_INTERVALS
+    })
+}
+
+/// Pages at once for the parents that died in an outage which has just paged, but lack the labels
+/// of its alert. Their hosts have joined it, so rule 3 no longer counts these.
+pub fn late_parents(facts: &Facts<'_>, hosts: &[TargetIndex]) -> Vec<Decision> {
+    let is_late = |&&host: &&TargetIndex| {
+        facts
+            .waiting
+            .get(host)
+            .is_some_and(|own| own.topic == Topic::DOWN)
+            && facts.domains().as_parent(host).is_some()
+            && recent(facts.open, facts.clock, verdict_window(facts, host)).any(|(_, open)| {
+                let page = open.headline();
+                Topic::DOWN.matches(page)
+                            && page.pattern == Pattern::Outage
+                            && reported_half(page)
+                            && !facts.known.has_labels(page, host)
+                            // `within` would miss a parent of another owner.
+                            && facts.domains().scope_filter(&page.scope)(host)
+            })
+    };
+    let mut late: Vec<_> = hosts.iter().filter(is_late).copied().collect();
+    // If the hosts of a further rack have not joined, their own page will include their switch.
+    let spreading = LazyCell::new(|| facts.spreading());
+    late.retain(|&host| {
+        emergencies::wider_zone(facts, host, &spreading).is_none()
+            || !has_emergency_behind(facts, host)
+    });
+    if late.is_empty() {
+        return Vec::new();
+    }
+    let scope = scopes::of_all(facts, &Topic::DOWN, &late);
+    vec![Decision::new(Rule::SharedCause, &Topic::DOWN, scope, late)]
+}
+
+/// Returns whether rule 3 still counts half of the hosts behind a parent.
+fn has_emergency_behind(facts: &Facts<'_>, parent: TargetIndex) -> bool {
+    let (domains, census) = (facts.domains(), facts.census);
+    (domains.as_parent(parent))
+        .and_then(|own| census.find(&domains.all[own].scope))
+        .is_some_and(|own| census[own].is_emergency_with(&[Standing::Gathering]))
+}

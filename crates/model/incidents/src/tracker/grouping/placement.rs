@@ -1,0 +1,158 @@
+//! Turns a decision into one incident for each owner, within `max_open`.
+
+use std::collections::BTreeMap;
+
+use super::{Placement, draft, limit, machines, scopes, unwatched};
+use crate::{
+    Headline, IncidentKind, IncidentScope, Pattern, Rule,
+    tracker::{
+        due::{facts::Facts, rules, standing::Standing},
+        values::{Decision, OpenIncident, Topic, sort},
+    },
+};
+
+/// Brings the hosts of a decision up to date. Also returns whether `max_open` leaves room for it.
+pub fn admit(facts: &Facts<'_>, mut decision: Decision) -> (Decision, bool) {
+    // An earlier decision may have taken some hosts along.
+    decision.hosts.retain(|&host| {
+        facts.waiting.get(host).is_some() || facts.census.standing(host) == Standing::Stale
+    });
+    let has_room = limit::has_room(facts.step, facts.open, facts.clock, decision.is_single());
+    // One overflow must take all such hosts, or each further domain would page.
+    if decision.rule.counts_removed() && decision.topic.kind != IncidentKind::Unwatched {
+        let scope = if has_room {
+            &decision.scope
+        } else {
+            &IncidentScope::Other
+        };
+        decision.removed = scopes::removed_in(facts, scope);
+        if !has_room && decision.rule == Rule::HalfUnanswered && decision.topic == Topic::DOWN {
+            decision
+                .hosts
+                .extend(rules::unanswered(facts, &Topic::DOWN));
+            sort(&mut decision.hosts);
+        }
+    }
+    (decision, has_room)
+}
+
+/// Returns each owner's part of a decision.
+pub fn by_owner(facts: &Facts<'_>, decision: &Decision) -> Vec<Decision> {
+    let mut by_owner: BTreeMap<_, (Vec<_>, Vec<_>)> = BTreeMap::new();
+    for &host in &decision.hosts {
+        let owner = facts.known.audience(host).owner;
+        by_owner.entry(owner).or_default().0.push(host);
+    }
+    for host in &decision.removed {
+        let owner = host.1.audience.owner.clone();
+        by_owner.entry(owner).or_default().1.push(host.clone());
+    }
+    let part = |(hosts, removed)| Decision {
+        removed,
+        elsewhere: decision.elsewhere,
+        ..Decision::new(
+            decision.rule,
+            &decision.topic,
+            decision.scope.clone(),
+            hosts,
+        )
+    };
+    by_owner.into_values().map(part).collect()
+}
+
+/// Returns the incident for one owner's part of a `whole` decision, and that part with the hosts
+/// that it takes along.
+pub fn place(
+    facts: &Facts<'_>,
+    mut own: Decision,
+    whole: &Decision,
+    has_room: bool,
+) -> (Placement, Decision) {
+    if own.topic.kind == IncidentKind::Unwatched {
+        return unwatched::place(facts, own, whole);
+    }
+    // The owner of a dead parent may have no host in the scope behind it.
+    if own.hosts.len() < whole.hosts.len()
+        && own.removed.is_empty()
+        && !own.is_single()
+        && scopes::within(facts, &draft::headline(facts, &own), &own.hosts).is_empty()
+    {
+        own.scope = scopes::of_all(facts, &own.topic, &own.hosts);
+    }
+    if own.is_single() {
+        own.scope = machines::scope(facts.fleet, &own.hosts);
+    }
+    let mut draft = draft::headline(facts, &own);
+    if !has_room && draft.pattern == Pattern::Outage && standing_incident(facts, &draft).is_none() {
+        own.scope = IncidentScope::Other;
+        draft = draft::headline(facts, &own);
+    }
+    if let Some(at) = standing_incident(facts, &draft) {
+        return (Placement::Join(at), own);
+    }
+    if own.topic.kind.is_outage() && draft.pattern == Pattern::Outage {
+        if !own.is_single() {
+            // Rule 4.
+            let others = facts.waiting.select(&own.topic, |other| {
+                other.since.is_some() && other.is_unannounced(facts.clock)
+            });
+            own.hosts.extend(scopes::within(facts, &draft, &others));
+            // Each overflow takes over the previous one, which bounds their number.
+            let previous = same_scope(facts, &draft, |earlier| {
+                earlier.scope == IncidentScope::Other && earlier.severity == draft.severity
+            });
+            let previous = previous.map(|at| &facts.open[at]);
+            own.hosts
+                .extend(previous.into_iter().flat_map(OpenIncident::affected));
+            sort(&mut own.hosts);
+            draft = draft::headline(facts, &own);
+            draft
+                .absorbs
+                .extend(previous.map(|open| open.headline().id.clone()));
+        }
+        draft::add_total(facts, &mut draft, &own, whole);
+    }
+    (Placement::Open(draft.into()), own)
+}
+
+/// Returns the incident that succeeds one that has grown.
+pub fn successor(facts: &Facts<'_>, open: &OpenIncident, rule: Rule) -> (Placement, Decision) {
+    let earlier = open.headline();
+    let (scope, hosts) = (earlier.scope.clone(), open.affected().collect());
+    let decision = Decision::new(rule, &Topic::of(earlier), scope, hosts);
+    let mut draft = draft::headline(facts, &decision);
+    draft.severity = draft.severity.max(earlier.severity);
+    draft.absorbs = vec![earlier.id.clone()];
+    (Placement::Open(draft.into()), decision)
+}
+
+/// Returns the last open incident with the scope and the owner of a draft.
+fn same_scope(
+    facts: &Facts<'_>,
+    draft: &Headline,
+    fits: impl Fn(&Headline) -> bool,
+) -> Option<usize> {
+    let (topic, owner) = (Topic::of(draft), facts.known.audience_of(draft).owner);
+    facts.open.iter().rposition(|open| {
+        let own = open.headline();
+        (own.pattern, &own.scope) == (draft.pattern, &draft.scope)
+            && topic.matches(own)
+            && !open.wave.is_absorbed
+            && facts.known.audience_of(own).owner == owner
+            && fits(own)
+    })
+}
+
+/// Returns the open incident that stands for a draft. An outage has none: it must page.
+fn standing_incident(facts: &Facts<'_>, draft: &Headline) -> Option<usize> {
+    if draft.kind.is_outage() && draft.pattern == Pattern::Outage {
+        return None;
+    }
+    same_scope(facts, draft, |own| {
+        own.severity >= draft.severity
+            && own
+                .labels
+                .iter()
+                .all(|(name, value)| draft.labels.get(name) == Some(value))
+    })
+}

@@ -1,0 +1,341 @@
+//! The open incidents of a monitor: how they open, are shared with other monitors, and end.
+
+use std::{
+    collections::{HashSet, VecDeque},
+    sync::Arc,
+    time::Duration,
+};
+
+use probe_common::index::TargetIndex;
+
+use super::recovery;
+use crate::{
+    Headline, Incident, Milestone, Pattern,
+    text::Locale,
+    tracker::{
+        grouping::{Placement, limit},
+        thresholds::{CATCH_UP, FOLLOWER_DELAY, MAX_VERDICT_WAIT},
+        values::{Changes, Clock, OpenIncident, Role, START, Step, Times},
+    },
+};
+
+/// Of two incidents for one outage that opened within this time, the first stays. Otherwise the
+/// older one is left over from an earlier outage.
+const RACE: Duration = Duration::from_secs(30);
+
+/// How many ended incidents are recognised if another monitor still has them open.
+const REMEMBERED: usize = 1_000;
+
+#[derive(Debug)]
+pub struct Ledger {
+    pub locale: Locale,
+    /// The oldest first.
+    pub open: Vec<OpenIncident>,
+    /// The open incidents of other monitors that this one lacks, the narrowest first.
+    pub offers: Vec<Headline>,
+    pub clock: Clock,
+    /// When the monitor last could not judge, or was paused.
+    interrupted: Clock,
+    /// Since when the monitor has watched the hosts without a gap that could hide a verdict.
+    watching: Clock,
+    /// How much longer than usual new failures wait; `None`: no incident is opened yet.
+    pub delay: Option<Duration>,
+    /// Whether new incidents yield to a twin of the leader.
+    yields: bool,
+    ended: VecDeque<String>,
+    /// The incidents that ended in this step.
+    ending: Vec<Arc<Incident>>,
+}
+
+impl Ledger {
+    pub fn new(locale: Locale, mut open: Vec<OpenIncident>, ended: VecDeque<String>) -> Self {
+        open.retain(|open| !ended.contains(&open.headline().id));
+        let absorbed = open.iter().flat_map(|open| &open.headline().absorbs);
+        let absorbed: HashSet<_> = absorbed.cloned().collect();
+        for open in &mut open {
+            open.wave.is_absorbed = absorbed.contains(&open.headline().id);
+        }
+        Self {
+            locale,
+            open,
+            offers: Vec::new(),
+            clock: START,
+            interrupted: START,
+            watching: START,
+            delay: None,
+            yields: false,
+            ended,
+            ending: Vec::new(),
+        }
+    }
+
+    pub fn advance(&mut self, elapsed: Duration) {
+        // A pause would use up a follower's delay before it has heard the leader. Slow steps must
+        // not extend the catch-up for ever.
+        let was_paused = elapsed > FOLLOWER_DELAY && !self.is_catching_up();
+        self.clock += elapsed;
+        if elapsed > MAX_VERDICT_WAIT {
+            self.watching = self.clock;
+        }
+        if was_paused {
+            self.interrupted = self.clock;
+        }
+    }
+
+    /// Returns whether other monitors may have incidents that this one has not heard of yet.
+    fn is_catching_up(&self) -> bool {
+        self.clock < self.interrupted + CATCH_UP
+    }
+
+    /// Sets how long this monitor leaves new incidents to others.
+    pub fn take_role(&mut self, step: &Step<'_>) {
+        // Older releases keep the earlier twin. If monitors chose differently, both twins would
+        // end.
+        self.yields = step.role == Role::Follower && !step.view.has_older_peer();
+        if step.role == Role::Unable {
+            (self.interrupted, self.watching) = (self.clock, self.clock);
+            return;
+        }
+        self.delay = match step.role {
+            Role::Alone => Some(Duration::ZERO),
+            _ if self.is_catching_up() => None,
+            Role::Leader => Some(Duration::ZERO),
+            Role::Follower | Role::Unable => Some(FOLLOWER_DELAY),
+        };
+    }
+
+    pub fn times(&self) -> Times {
+        Times {
+            clock: self.clock,
+            now: self.clock.saturating_sub(self.delay.unwrap_or_default()),
+            watching: self.watching,
+        }
+    }
+
+    /// Returns whether this monitor may open an incident that the leader would open at `due`.
+    pub fn is_due(&self, due: Clock) -> bool {
+        self.delay.is_some_and(|delay| self.clock >= due + delay)
+    }
+
+    /// Ends the incidents that other monitors have ended or replaced, and collects their offers.
+    /// Returns the hosts that lost their incident.
+    pub fn hear_peers(&mut self, step: &Step<'_>) -> Vec<TargetIndex> {
+        self.offers.clear();
+        if step.peers.is_empty() {
+            return Vec::new();
+        }
+        let own = self.open.iter().map(|open| &open.headline().id);
+        let known: HashSet<_> = own.chain(&self.ended).collect();
+        let (ended, open): (Vec<_>, Vec<_>) =
+            step.peers.iter().partition(|peer| peer.ended.is_some());
+        // An id that has ended anywhere must never be used again, because one sample of 0 resolves
+        // its alert for good.
+        let ended: HashSet<_> = ended.into_iter().map(|peer| &peer.id).collect();
+        let mut foreign = open;
+        foreign.retain(|peer| !known.contains(&peer.id) && !ended.contains(&peer.id));
+
+        let is_superseded = |open: &mut OpenIncident| {
+            let own = open.headline();
+            ended.contains(&own.id) || foreign.iter().any(|peer| supersedes(peer, own))
+        };
+        let mut orphans = Vec::new();
+        for mut open in self.open.extract_if(.., is_superseded).collect::<Vec<_>>() {
+            let twin = foreign.iter().find(|peer| {
+                peer.is_of_hosts() && open.count() > 0 && supersedes(peer, open.headline())
+            });
+            open.edit()
+                .successors
+                .extend(twin.map(|peer| peer.reference()));
+            orphans.extend(open.hosts().map(|(host, _)| host));
+            self.end(open, step.time);
+        }
+        foreign.retain(|peer| !self.open.iter().any(|open| open.headline().is_alike(peer)));
+        foreign.sort_by_cached_key(|peer| {
+            (
+                peer.width(),
+                peer.scope_text(),
+                peer.is_of_follower,
+                peer.opened,
+                &peer.id,
+            )
+        });
+        for peer in foreign {
+            // Of two monitors that raced, the first wins.
+            if !self.offers.iter().any(|offer| offer.is_alike(peer)) {
+                self.offers.push(peer.clone());
+            }
+        }
+        orphans
+    }
+
+    /// Opens the first offer of another monitor that `fits`, and returns its position.
+    pub fn adopt(&mut self, fits: impl Fn(&Headline) -> bool) -> Option<usize> {
+        let offer = self.offers.iter().position(fits)?;
+        Some(self.adopt_at(offer))
+    }
+
+    fn adopt_at(&mut self, offer: usize) -> usize {
+        let headline = self.offers.remove(offer);
+        let at = self.push(headline);
+        self.open[at].is_adopted = true;
+        at
+    }
+
+    /// Returns the position of the incident that the grouping has chosen, and opens it if need be.
+    pub fn place(&mut self, placement: Placement) -> usize {
+        match placement {
+            Placement::Join(at) => at,
+            Placement::Adopt(offer, pattern) => {
+                let at = self.adopt_at(offer);
+                self.open[at].edit().headline.pattern = pattern;
+                at
+            }
+            Placement::Open(draft) => self.create_distinct(*draft),
+        }
+    }
+
+    pub fn has_room(&self, step: &Step<'_>, is_single: bool) -> bool {
+        limit::has_room(step, &self.open, self.clock, is_single)
+    }
+
+    /// Opens an incident of this monitor's own, and returns its position.
+    pub fn create(&mut self, mut draft: Headline) -> usize {
+        if draft.scope.has_waves() {
+            let earlier = self.open.iter().map(OpenIncident::headline);
+            let earlier = earlier.filter(|own| own.kind == draft.kind && own.scope == draft.scope);
+            draft.wave = earlier.map(|own| own.wave + 1).max().unwrap_or(0);
+        }
+        let alike = self.adopt(|offer| offer.is_alike(&draft));
+        alike.unwrap_or_else(|| self.push_own(draft))
+    }
+
+    /// Opens an incident that no monitor can mistake for a known one, and returns its position.
+    pub fn create_distinct(&mut self, mut draft: Headline) -> usize {
+        let known = self
+            .open
+            .iter()
+            .map(OpenIncident::headline)
+            .chain(&self.offers);
+        let earlier = known.filter(|own| {
+            (own.kind, &own.scope) == (draft.kind, &draft.scope)
+                && (draft.scope.has_waves()
+                    || (own.severity, &own.service) == (draft.severity, &draft.service))
+        });
+        draft.wave = earlier.map(|own| own.wave + 1).max().unwrap_or(0);
+        self.push_own(draft)
+    }
+
+    /// Continues the `clock` of the last run at the first step, and dates the restored incidents.
+    pub fn resume(&mut self, clock: Clock, step: &Step<'_>) {
+        (self.clock, self.interrupted, self.watching) = (clock, clock, clock);
+        for open in &mut self.open {
+            let date = |time| clock.saturating_sub(step.age_of(time));
+            (open.began, open.opened) = (clock, date(open.headline().opened));
+            if open.headline().is_of_hosts() {
+                open.wave.last_arrival = Some(date(open.incident.last_growth()));
+            }
+        }
+    }
+
+    fn push_own(&mut self, mut draft: Headline) -> usize {
+        draft.is_of_follower = self.yields;
+        self.push(self.locale.complete(draft))
+    }
+
+    fn push(&mut self, headline: Headline) -> usize {
+        if !headline.absorbs.is_empty() {
+            for open in &mut self.open {
+                open.wave.is_absorbed |= headline.absorbs.contains(&open.headline().id);
+            }
+        }
+        self.open.push(OpenIncident::new(headline, self.clock));
+        self.open.len() - 1
+    }
+
+    /// Updates what readers see, and ends the incidents that have no members left.
+    pub fn publish(&mut self, time: u64) -> Changes {
+        let (mut opened, mut is_any_over) = (Vec::new(), false);
+        for open in self.open.iter_mut().filter(|open| open.is_changed) {
+            show_changes(open, self.clock, time, &self.locale);
+            is_any_over |= open.is_over();
+            if std::mem::take(&mut open.is_new) {
+                opened.push(open.incident.clone());
+            }
+        }
+        if is_any_over {
+            let over = self.open.extract_if(.., |open| open.is_over());
+            for open in over.collect::<Vec<_>>() {
+                self.end(open, time);
+            }
+        }
+        Changes {
+            opened,
+            ended: std::mem::take(&mut self.ending),
+        }
+    }
+
+    fn end(&mut self, open: OpenIncident, time: u64) {
+        self.ended.push_back(open.headline().id.clone());
+        self.ended
+            .drain(..self.ended.len().saturating_sub(REMEMBERED));
+        self.ending.push(close(open, time, &self.locale));
+    }
+}
+
+/// Returns whether an open incident of another monitor replaces one here.
+fn supersedes(peer: &Headline, own: &Headline) -> bool {
+    let is_race = Duration::from_millis(peer.opened.abs_diff(own.opened)) <= RACE;
+    let rank = |one: &Headline| (one.is_of_follower, one.opened, one.id.clone());
+    peer.is_alike(own)
+        && if is_race {
+            rank(peer) < rank(own)
+        } else {
+            peer.opened > own.opened
+        }
+}
+
+/// Updates what readers see.
+fn show_changes(open: &mut OpenIncident, clock: Clock, time: u64, locale: &Locale) {
+    recovery::note_recovery(open, clock);
+    // If the wall clock was set back, it must not recover before it began.
+    let (affected, time) = (open.count(), time.max(open.headline().opened));
+    if open.paged == 0 {
+        open.paged = affected;
+    }
+    let incident = Arc::make_mut(&mut open.incident);
+    if affected != incident.affected {
+        incident.affected = affected;
+        incident.peak = incident.peak.max(affected);
+        // They are back from maintenance.
+        incident.withdrawn = incident.withdrawn.min(incident.peak - affected);
+        // Members that stay down continue elsewhere, and must not prolong this outage.
+        let end = incident.eased.filter(|_| !incident.successors.is_empty());
+        incident.recovered = (affected == 0).then_some(end.unwrap_or(time));
+        // An adopted incident has its first figure since it opened elsewhere.
+        let time = if open.is_new {
+            incident.headline.opened
+        } else {
+            time
+        };
+        incident.add_milestone(Milestone { time, affected });
+    }
+    if open.recovered.is_none() || incident.headline.pattern == Pattern::Restarts {
+        incident.eased = None;
+    }
+    let keys = open.members.values().filter(|member| member.is_affected);
+    let keys = keys.filter(|_| incident.headline.pattern != Pattern::Restarts);
+    incident.keys = keys.map(|member| member.key).collect();
+    locale.describe(incident, &open.detail);
+    (open.is_changed, open.shared) = (false, None);
+}
+
+fn close(mut open: OpenIncident, time: u64, locale: &Locale) -> Arc<Incident> {
+    let incident = Arc::make_mut(&mut open.incident);
+    incident.headline.ended = Some(time);
+    let time = time.max(incident.headline.opened);
+    incident.affected = 0;
+    incident.keys = Arc::default();
+    incident.recovered.get_or_insert(time);
+    locale.describe(incident, &open.detail);
+    open.incident
+}

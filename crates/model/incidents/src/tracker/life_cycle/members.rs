@@ -1,0 +1,235 @@
+//! Moves hosts into incidents, and from one incident to the next.
+
+use foldhash::HashMap;
+use heartprobe_fleet::Fleet;
+use probe_common::index::TargetIndex;
+
+use super::ledger::Ledger;
+use crate::{
+    Headline, IncidentKind, IncidentScope, Pattern,
+    tracker::{
+        clocks::{Clocks, known::KnownHosts},
+        due::waiting::Waiting,
+        grouping::{evidence::Background, peers::Missing},
+        inventory::{Returns, change::FleetChange},
+        values::{Claim, Clock, Decision, OpenIncident, REFERENCES, Step, Subject},
+    },
+};
+
+/// Moves hosts into an incident, and out of those that they are leaving.
+pub fn join(
+    ledger: &mut Ledger,
+    at: usize,
+    known: KnownHosts<'_>,
+    waiting: &Waiting,
+    hosts: &[TargetIndex],
+) {
+    let (fleet, clock, open) = (known.fleet, ledger.clock, &mut ledger.open[at]);
+    let kind = open.headline().kind;
+    open.wave.last_arrival = Some(clock);
+    for &host in hosts {
+        let own = waiting.get(host).map(|own| own.topic.kind);
+        open.add_host(fleet, host, own == Some(IncidentKind::Zombie), clock);
+        if let Some(member) = open.member(host).filter(|_| kind == IncidentKind::Zombie) {
+            let named = known.clocks.unannounced_services(host).map(str::to_owned);
+            open.services.insert(member.key, named.collect());
+        }
+    }
+    let successor = open.incident.clone();
+    let successor = &successor.headline;
+    for (number, open) in ledger.open.iter_mut().enumerate() {
+        if number == at || !open.has_any(hosts) {
+            continue;
+        }
+        let is_replaced = open.headline().pattern == Pattern::NeverAnswered
+            || successor.scope == IncidentScope::Other
+                && successor.absorbs.contains(&open.headline().id);
+        for (host, claim) in open.among(hosts) {
+            if claim.is_leaving() || is_replaced {
+                hand_over(open, Subject::Host(host), successor);
+            }
+        }
+    }
+}
+
+/// Completes a new or adopted incident that has paged at `opened`, after its hosts have joined.
+pub fn complete(
+    open: &mut OpenIncident,
+    fleet: &Fleet,
+    decision: &Decision,
+    background: Background,
+    opened: Clock,
+    clock: Clock,
+) {
+    let incident = open.edit();
+    (incident.follows, incident.measurement) = (background.follows, background.measurement);
+    incident.evidence.elsewhere = decision.elsewhere;
+    if let Some((parent, behind)) = background.parent {
+        incident.evidence.parent = fleet.target(parent).map(|parent| fleet.id_of(parent));
+        incident.evidence.behind = behind;
+    }
+    (open.opened, open.paged) = (opened, open.paged.max(decision.hosts.len() as u32));
+    // A removed host and its silent replacement count once.
+    let total = Some(open.headline().total as usize).filter(|&total| total > 0);
+    for (key, host) in &decision.removed {
+        let labels = host.labels.iter().map(|(name, value)| (&**name, &**value));
+        if total.is_none_or(|total| open.members.len() < total) {
+            open.add(Subject::Key(*key), *key, clock);
+        }
+        open.edit().note_labels(Some(&host.id.group), labels);
+        open.edit().name_member(|| host.id.clone());
+    }
+}
+
+/// Adds the members that only other monitors list.
+pub fn add_unlisted(open: &mut OpenIncident, missing: &Missing, clock: Clock) {
+    for &key in &missing.replaced {
+        open.members.remove(&Subject::Key(key));
+    }
+    for &key in &missing.unlisted {
+        open.add(Subject::Key(key), key, clock);
+    }
+    for theirs in &missing.sources {
+        open.edit().groups.extend(theirs.groups.iter().cloned());
+        open.edit().note_labels(None, theirs.values.iter());
+    }
+}
+
+/// Counts hosts in a ticket of restarts.
+pub fn add_restarts(step: &Step<'_>, open: &mut OpenIncident, hosts: &[TargetIndex], clock: Clock) {
+    let fleet = step.view.fleet();
+    open.wave.last_arrival = Some(clock);
+    for target in hosts.iter().filter_map(|&host| fleet.target(host)) {
+        let key = fleet.key_of(target);
+        open.edit().repeats += u32::from(open.add(Subject::Key(key), key, clock));
+        open.edit().repeated = step.time;
+        open.note_target(fleet, target);
+    }
+}
+
+/// Returns those of these sorted hosts that an incident counts, with its claim and its pattern.
+/// Takes explained hosts out of the incidents that they are leaving.
+pub fn claims(
+    ledger: &mut Ledger,
+    clocks: &Clocks,
+    hosts: &[TargetIndex],
+) -> HashMap<TargetIndex, (Claim, Pattern)> {
+    let (mut explained, mut leaving) = (HashMap::default(), Vec::new());
+    let mut claims = HashMap::default();
+    for (at, open) in ledger.open.iter().enumerate() {
+        if !open.has_any(hosts) {
+            continue;
+        }
+        for (host, claim) in open.among(hosts) {
+            if claim == Claim::Explains {
+                explained.insert(host, at);
+                claims.insert(host, (claim, open.headline().pattern));
+            } else if claim == Claim::StillDown {
+                claims.entry(host).or_insert((claim, Pattern::Outage));
+            }
+            leaving.extend(claim.is_leaving().then_some((host, at)));
+        }
+    }
+    for (host, at) in leaving {
+        let is_owed = clocks.unannounced_services(host).next().is_some();
+        if let Some(&other) = explained.get(&host).filter(|_| !is_owed) {
+            let successor = ledger.open[other].incident.clone();
+            hand_over(
+                &mut ledger.open[at],
+                Subject::Host(host),
+                &successor.headline,
+            );
+        }
+    }
+    claims
+}
+
+/// Removes a member that now belongs to `successor`.
+pub fn hand_over(open: &mut OpenIncident, subject: Subject, successor: &Headline) {
+    let member = open.members.remove(&subject);
+    open.is_changed = true;
+    // A host that came back from routine work and fails later has nothing to do with it.
+    if open.headline().pattern.ticket().is_some() && member.is_some_and(|own| !own.is_affected) {
+        return;
+    }
+    let successors = &mut open.edit().successors;
+    if successors.len() < REFERENCES && successors.iter().all(|next| next.id != successor.id) {
+        successors.push(successor.reference());
+    }
+}
+
+/// Takes the hosts that a broken path explains out of the incidents that they are leaving.
+pub fn release(ledger: &mut Ledger, covered: &[TargetIndex]) {
+    if !covered.is_empty() {
+        for open in &mut ledger.open {
+            for (host, claim) in open.among(covered) {
+                if claim.is_leaving() {
+                    open.members.remove(&Subject::Host(host));
+                    open.is_changed = true;
+                }
+            }
+        }
+    }
+}
+
+/// Continues with a new fleet, and returns the hosts of all incidents.
+pub fn follow_fleet(
+    ledger: &mut Ledger,
+    change: &FleetChange,
+    returns: &Returns,
+) -> Vec<TargetIndex> {
+    let find = |key| {
+        returns
+            .renamed
+            .get(&key)
+            .copied()
+            .or_else(|| change.new.find_key(key))
+    };
+    let mut hosts = Vec::new();
+    for open in &mut ledger.open {
+        if open.headline().is_of_hosts() {
+            renumber(open, &change.new, |host| change.follow(host), find);
+            open.review_at(ledger.clock);
+            hosts.extend(open.hosts().map(|(host, _)| host));
+        }
+    }
+    hosts
+}
+
+/// Renumbers the hosts for a new fleet. `follow` takes their old numbers, and `find` the old
+/// keys of the others. A host that the fleet lacks stays by its key, since it may return.
+fn renumber(
+    open: &mut OpenIncident,
+    fleet: &Fleet,
+    follow: impl Fn(TargetIndex) -> Option<TargetIndex>,
+    find: impl Fn(u64) -> Option<TargetIndex>,
+) {
+    if open.headline().pattern == Pattern::Restarts {
+        return;
+    }
+    open.shared = None;
+    let stays = |subject| matches!(subject, Subject::Host(host) if follow(host) == Some(host));
+    let moved = open.members.extract_if(.., |&subject, _| !stays(subject));
+    for (subject, mut member) in moved.collect::<Vec<_>>() {
+        let kept = match subject {
+            Subject::Host(host) => follow(host),
+            Subject::Key(_) => None,
+        };
+        let found = kept.map_or_else(|| find(member.key), |_| None);
+        if let Some(target) = found.and_then(|host| fleet.target(host))
+            && let key = fleet.key_of(target)
+            && key != member.key
+        {
+            open.edit().members.retain(|id| id.key() != member.key);
+            open.note_target(fleet, target);
+            if let Some(named) = open.services.remove(&member.key) {
+                open.services.insert(key, named);
+            }
+            member.key = key;
+        }
+        let subject = kept
+            .or(found)
+            .map_or(Subject::Key(member.key), Subject::Host);
+        open.members.insert(subject, member);
+    }
+}

@@ -1,0 +1,339 @@
+//! Reviews an open incident of hosts: how its members are doing, and which of them need another
+//! incident.
+
+use std::time::Duration;
+
+use probe_common::index::TargetIndex;
+
+use super::{ledger::Ledger, recovery, sharing::PeerStatus, status};
+use crate::{
+    IncidentKind, Measurement, Pattern, Rule, Severity,
+    search::{Question, search},
+    tracker::{
+        clocks::{Clocks, Readings, known::KnownHosts},
+        due::groups::Groups,
+        thresholds::{
+            BACKOFF_QUIET, LOSS_FACTOR, MAX_GATHER, MAX_NAMES, MAX_SUCCESSORS, MAX_TRACED,
+            MEASURED_PER_SECOND, TRACE_TIME,
+        },
+        values::{Claim, Clock, OpenIncident, Status, Step, Subject, Topic, has},
+    },
+};
+
+#[derive(Default)]
+pub struct Reviewed {
+    /// The members whose need for an incident may have changed.
+    pub hosts: Vec<TargetIndex>,
+    /// The hosts of each incident that has just said that they flap.
+    pub flaps: Vec<Vec<TargetIndex>>,
+}
+
+/// Reviews the incidents that a changed host or a timer concerns.
+pub fn incidents(
+    step: &Step<'_>,
+    ledger: &mut Ledger,
+    known: KnownHosts<'_>,
+    groups: &Groups,
+    readings: &Readings,
+) -> Reviewed {
+    let (clock, Readings { changed, up }) = (ledger.clock, readings);
+    let mut reviewed = Reviewed::default();
+    for open in &mut ledger.open {
+        let is_due = open.next_review.is_some_and(|due| due <= clock);
+        // A new host can already be a member, if a peer has named it.
+        let has_news = || open.has_any(changed) || open.has_any(up);
+        if open.headline().is_of_hosts() && (is_due || has_news()) {
+            reviewed
+                .hosts
+                .extend(update_members(known, groups, step, open, changed, clock));
+            if open.headline().pattern == Pattern::Outage {
+                reviewed.flaps.extend(count_repeats(open, step.time));
+                reviewed
+                    .hosts
+                    .extend(mark_leaving(known, step, open, clock));
+            }
+        }
+        note_trace(step, open, clock);
+    }
+    reviewed
+}
+
+/// Returns the members whose need for an incident may have changed. The conditions and
+/// settings of all but the sorted `changed` hosts must be those of the last review.
+fn update_members(
+    known: KnownHosts<'_>,
+    groups: &Groups,
+    step: &Step<'_>,
+    open: &mut OpenIncident,
+    changed: &[TargetIndex],
+    clock: Clock,
+) -> Vec<TargetIndex> {
+    let (incident, now) = (open.incident.clone(), (clock, step.time));
+    let (headline, has_flapped) = (&incident.headline, has_flapped(open));
+    if headline.pattern == Pattern::Restarts {
+        let end = open.wave.last_arrival.unwrap_or(clock) + BACKOFF_QUIET;
+        let status = if clock < end {
+            Status::Unclear
+        } else {
+            Status::Well
+        };
+        recovery::refresh(open, now, Duration::ZERO, |_, _| status);
+        open.review_at(end);
+        return Vec::new();
+    }
+    if headline.kind == IncidentKind::Zombie {
+        review_services(known.clocks, open, clock);
+    }
+    let services = std::mem::take(&mut open.services);
+    let mut elsewhere = None;
+    let touched = recovery::refresh(open, now, step.settings.resolve_after, |subject, member| {
+        let Subject::Host(host) = subject else {
+            let peers = elsewhere.get_or_insert_with(|| PeerStatus::new(step, &headline.id));
+            return peers
+                .of(member, known.inventory.records.0.contains_key(&member.key))
+                .unwrap_or_else(|| status::of_removed(known, groups, step, &incident, member));
+        };
+        let named = services
+            .get(&member.key)
+            .map_or(headline.service.as_slice(), Vec::as_slice);
+        let status = || {
+            status::of_services(known, headline, host, named)
+                .unwrap_or_else(|| status::of_host(known, headline, has_flapped, host, member))
+        };
+        // This saves looking up each host of a dead site. The simulations verify the shortcut.
+        if member.was_failing && !has(changed, host) {
+            #[cfg(test)]
+            assert_eq!(status(), Status::Failing, "{host:?}");
+            return Status::Failing;
+        }
+        status()
+    });
+    open.services = services;
+    if elsewhere.is_some() {
+        open.review_at(clock + MAX_GATHER);
+    }
+    touched
+}
+
+/// Marks and returns the members that need another incident, and updates the measurement.
+fn mark_leaving(
+    known: KnownHosts<'_>,
+    step: &Step<'_>,
+    open: &mut OpenIncident,
+    clock: Clock,
+) -> Vec<TargetIndex> {
+    let incident = open.incident.clone();
+    let headline = &incident.headline;
+    // Members leave an outage only after most have recovered, and listing them is costly.
+    if headline.kind == IncidentKind::Down && open.recovered.is_none()
+        || headline.kind == IncidentKind::Unwatched
+    {
+        return Vec::new();
+    }
+    let topic = Some(Topic::of(headline));
+    let mut failing: Vec<_> = open.affected().collect();
+    failing.retain(|&host| {
+        known.clocks.symptom(host).is_some()
+            && Topic::of_condition(known.clocks.condition(host)) == topic
+    });
+    let claim = if headline.kind.is_outage() {
+        Claim::StillDown
+    } else {
+        Claim::Leaving
+    };
+    let leaving = outgrown(step, open, failing, clock);
+    for &host in &leaving {
+        (open.members.entry(Subject::Host(host))).and_modify(|member| member.claim = claim);
+    }
+    if matches!(
+        headline.kind,
+        IncidentKind::Loss | IncidentKind::Mtu | IncidentKind::Slow
+    ) {
+        measure(step, open);
+        let pause = (open.members.len() as u64 / MEASURED_PER_SECOND).clamp(1, 5);
+        open.review_at(clock + Duration::from_secs(pause));
+    }
+    leaving
+}
+
+/// Updates which services an incident of zombies covers.
+fn review_services(clocks: &Clocks, open: &mut OpenIncident, clock: Clock) {
+    let mut before = std::mem::take(&mut open.services);
+    let state = |subject| match subject {
+        Subject::Host(host) => clocks.get(host),
+        Subject::Key(_) => None,
+    };
+    for (&subject, member) in &open.members {
+        let mut named = before.remove(&member.key).unwrap_or_default();
+        if let Some(services) = state(subject).map(|own| &own.services) {
+            services.update_named(&mut named, clock);
+        }
+        if !named.is_empty() {
+            open.services.insert(member.key, named);
+        }
+    }
+}
+
+/// Counts how often most members went down again. Returns them if they have just flapped.
+fn count_repeats(open: &mut OpenIncident, time: u64) -> Option<Vec<TargetIndex>> {
+    let (failing, peak) = (open.count() + open.incident.withdrawn, open.incident.peak);
+    if !open.headline().kind.is_outage() || peak == 0 {
+        return None;
+    }
+    if 4 * failing < peak {
+        open.has_ebbed = true;
+    } else if 2 * failing > peak && std::mem::take(&mut open.has_ebbed) {
+        let incident = open.edit();
+        (incident.repeats, incident.repeated) = (incident.repeats + 1, time);
+        return has_flapped(open).then(|| open.hosts().map(|(host, _)| host).collect());
+    }
+    None
+}
+
+/// Returns whether an incident has said that its hosts flap. A single host that is down twice does
+/// not flap yet.
+fn has_flapped(open: &OpenIncident) -> bool {
+    let headline = open.headline();
+    headline.pattern == Pattern::Outage && open.incident.repeats > headline.is_single().into()
+}
+
+/// Returns the failing members that have a cause of their own, or need a more urgent incident.
+fn outgrown(
+    step: &Step<'_>,
+    open: &mut OpenIncident,
+    failing: Vec<TargetIndex>,
+    clock: Clock,
+) -> Vec<TargetIndex> {
+    if has_escalated(step, open, &failing) {
+        return failing;
+    }
+    match open
+        .recovered
+        .map(|since| since + step.settings.resolve_after)
+    {
+        Some(due) if due > clock => open.review_at(due),
+        Some(_) if has_other_causes(step, open, &failing) => return failing,
+        _ => {}
+    }
+    lossier_parts(step, open, &failing)
+}
+
+/// Returns whether its loss has grown so much that it would be more urgent if it opened now. Its
+/// own severity cannot change.
+fn has_escalated(step: &Step<'_>, open: &OpenIncident, members: &[TargetIndex]) -> bool {
+    let headline = open.headline();
+    let usual = open
+        .incident
+        .measurement
+        .and_then(|measured| measured.severity(&headline.scope));
+    usual
+        .filter(|&usual| usual > headline.severity)
+        .is_some_and(|usual| {
+            let severity = |&host| {
+                step.settings
+                    .severity(step.view.fleet(), host, headline.kind, usual)
+            };
+            members
+                .iter()
+                .map(severity)
+                .any(|severity| severity > headline.severity)
+        })
+}
+
+/// Returns whether a few narrower scopes explain the members that have not recovered.
+fn has_other_causes(step: &Step<'_>, open: &OpenIncident, stragglers: &[TargetIndex]) -> bool {
+    let (headline, peak) = (open.headline(), open.incident.peak as usize);
+    // Its page has named the hosts or has blamed no scope, so another one would add nothing.
+    let is_final = match headline.rule {
+        Rule::StillDown => headline.count as usize <= MAX_NAMES,
+        rule => matches!(rule, Rule::Backoff | Rule::NoneUp),
+    };
+    if stragglers.is_empty() || peak <= 2 || is_final || headline.is_single() {
+        return false;
+    }
+    let question = Question {
+        bad: stragglers,
+        explained: &[],
+        topology: &step.settings.topology,
+        is_plain: false,
+        prefers_wider: true,
+        most: MAX_SUCCESSORS + 1,
+    };
+    let (findings, singles) = search(&step.view.domains(), &question);
+    // Scattered hosts get one incident together, which names them.
+    singles.len() <= (peak / 10).clamp(1, MAX_NAMES)
+        && findings.len() + singles.len().min(1) <= MAX_SUCCESSORS
+        && findings
+            .iter()
+            .all(|finding| 2 * finding.size <= open.incident.peak)
+}
+
+/// Returns the members of a lossy scope that are in a part of it with critical loss, far above that
+/// of the rest.
+fn lossier_parts(
+    step: &Step<'_>,
+    open: &OpenIncident,
+    members: &[TargetIndex],
+) -> Vec<TargetIndex> {
+    let headline = open.headline();
+    if headline.kind != IncidentKind::Loss || headline.is_single() {
+        return Vec::new();
+    }
+    let loss = |hosts: &[TargetIndex]| match step.view.measure(IncidentKind::Loss, hosts)? {
+        measured @ Measurement::Loss { permille, .. } => {
+            Some((permille, measured.severity(&headline.scope)))
+        }
+        _ => None,
+    };
+    let mut leaving = Vec::new();
+    for scope in step
+        .view
+        .lossy_scopes()
+        .iter()
+        .filter(|scope| scope.len() < members.len())
+    {
+        let (part, rest): (Vec<_>, Vec<_>) = members
+            .iter()
+            .partition(|host| scope.binary_search(host).is_ok());
+        if 2 * part.len() > scope.len()
+            && let Some((own, Some(Severity::Critical))) = loss(&part)
+            && loss(&rest).is_some_and(|(rest, _)| own >= LOSS_FACTOR * rest)
+        {
+            leaving.extend(part);
+        }
+    }
+    leaving
+}
+
+/// Updates the measurement of an incident, if it differs by more than noise.
+fn measure(step: &Step<'_>, open: &mut OpenIncident) {
+    if open.recovered.is_some() {
+        return;
+    }
+    let members: Vec<_> = open.affected().collect();
+    let (shown, headline) = (open.incident.measurement, open.headline());
+    let is_news = |measured: &Measurement| {
+        shown.is_none_or(|shown| {
+            measured.differs_from(shown)
+                || measured.severity(&headline.scope) < shown.severity(&headline.scope)
+        })
+    };
+    if let Some(measured) = step.view.measure(headline.kind, &members).filter(is_news) {
+        open.edit().measurement = Some(measured);
+    }
+}
+
+/// Records where the path to a dead member ends. Traces start in the order of deaths, so any member
+/// may have one.
+fn note_trace(step: &Step<'_>, open: &mut OpenIncident, clock: Clock) {
+    if clock < open.began + TRACE_TIME
+        && open.headline().kind == IncidentKind::Down
+        && open.incident.evidence.path.is_none()
+    {
+        let path = (open.affected().take(MAX_TRACED))
+            .find_map(|host| Some(step.view.cause(host)?.path_end()?.to_string()));
+        if path.is_some() {
+            open.edit().evidence.path = path;
+        }
+    }
+}

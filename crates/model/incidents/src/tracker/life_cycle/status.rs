@@ -1,0 +1,137 @@
+//! Says whether a member still fails, has recovered, or needs another incident.
+
+use heartprobe_fleet::Group;
+use probe_common::index::TargetIndex;
+
+use crate::{
+    Headline, HostCondition, Incident, IncidentKind, Pattern,
+    tracker::{
+        clocks::{host::HostState, known::KnownHosts},
+        due::groups::Groups,
+        values::{Member, Past, Status, Step, Topic},
+    },
+};
+
+/// Translates the condition of a host for one incident.
+pub fn of_host(
+    known: KnownHosts<'_>,
+    headline: &Headline,
+    has_flapped: bool,
+    host: TargetIndex,
+    member: &Member,
+) -> Status {
+    let (kind, is_ticket) = (headline.kind, headline.pattern == Pattern::NeverAnswered);
+    let condition = match known.inventory.unjudged(host) {
+        Some(_) => &HostCondition::Unknown,
+        None => known.clocks.condition(host),
+    };
+    let unclear = if member.is_affected || !kind.is_outage() {
+        Status::Unclear
+    } else {
+        Status::Well
+    };
+    let Some(topic) = Topic::of_condition(condition) else {
+        let is_out = known.clocks.get(host).is_some_and(HostState::is_out);
+        return match condition {
+            HostCondition::Maintenance => Status::Withdrawn,
+            // A host that was renamed or listed again keeps its state until its next verdict.
+            HostCondition::Unknown if is_out && kind.is_outage() && !is_ticket => Status::Failing,
+            HostCondition::Unknown => unclear,
+            HostCondition::Improving if !kind.is_outage() => unclear,
+            _ => Status::Well,
+        };
+    };
+    match topic.kind {
+        _ if known.is_elastic(host) => Status::Withdrawn,
+        _ if is_ticket && known.clocks.history(host).past == Past::Answered => Status::Well,
+        IncidentKind::Unwatched if !kind.is_silence() => unclear,
+        IncidentKind::Unwatched if known.reaches(headline, host) => Status::Failing,
+        // The monitor can probe the host again, so a death needs a page of its own.
+        IncidentKind::Down if kind == IncidentKind::Unwatched => match condition {
+            HostCondition::Symptom(_) if member.is_affected => Status::Unannounced,
+            _ => unclear,
+        },
+        own if kind == IncidentKind::Unwatched && own != kind => Status::Well,
+        // Something worse hides whether it has recovered.
+        own if own < kind && !matches!(condition, HostCondition::Suspect(_)) => unclear,
+        own if own == kind && !topic.matches(headline) => Status::Well,
+        own if own.is_outage() && !known.reaches(headline, host) => Status::Unannounced,
+        own if own == kind || own == IncidentKind::Zombie && member.is_zombie => Status::Failing,
+        IncidentKind::Flapping if has_flapped => Status::Well,
+        _ if matches!(condition, HostCondition::Suspect(_)) => Status::Well,
+        // A host that boots is a zombie until its services have started.
+        own => Status::LessSevere {
+            is_affected: own.is_outage(),
+        },
+    }
+}
+
+/// Returns the status of a host that answers, by the services that an incident has `named`.
+pub fn of_services(
+    known: KnownHosts<'_>,
+    headline: &Headline,
+    host: TargetIndex,
+    named: &[String],
+) -> Option<Status> {
+    let state = known
+        .clocks
+        .get(host)
+        .filter(|_| !named.is_empty() && !known.is_elastic(host))?;
+    let kind = known
+        .clocks
+        .symptom(host)
+        .map(|own| own.kind)
+        .filter(|kind| kind.is_of_services());
+    match (state.services.status(named)?, kind) {
+        (Status::Failing, Some(kind))
+            if kind >= headline.kind && !known.reaches(headline, host) =>
+        {
+            Some(Status::Unannounced)
+        }
+        (status, Some(_)) | (status @ Status::Withdrawn, _) => Some(status),
+        _ => None,
+    }
+}
+
+/// A removed host keeps its page open while its group has no working host, or rule 3 counts it.
+pub fn of_removed(
+    known: KnownHosts<'_>,
+    groups: &Groups,
+    step: &Step<'_>,
+    incident: &Incident,
+    member: &Member,
+) -> Status {
+    let (headline, record) = (
+        &incident.headline,
+        known.inventory.records.0.get(&member.key),
+    );
+    let Some(record) = record.filter(|_| member.is_affected) else {
+        return if member.is_affected && !known.fleet.unread.is_empty() {
+            Status::Unclear
+        } else {
+            Status::Withdrawn
+        };
+    };
+    let group = incident
+        .groups
+        .iter()
+        .find(|name| Group::key(name) == record.group);
+    let mut labels = record
+        .removed
+        .as_ref()
+        .map_or(&headline.labels, |own| &own.labels)
+        .clone();
+    labels.extend(group.map(|name| ("group".to_owned(), name.clone())));
+    let is_page = headline.kind.is_outage() && headline.pattern == Pattern::Outage;
+    if step.view.excuses(member.key, &labels) {
+        Status::Withdrawn
+    } else if record.removed.is_some()
+        || is_page && group.is_some_and(|name| groups.has_none_up(name))
+    {
+        Status::Failing
+    } else if record.left.is_none() || group.is_some_and(|name| known.fleet.is_incomplete(name)) {
+        Status::Unclear
+    } else {
+        Status::Withdrawn
+    }
+}

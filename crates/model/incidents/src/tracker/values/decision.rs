@@ -1,0 +1,68 @@
+//! Who is notified of which hosts.
+
+use std::collections::BTreeMap;
+
+use heartprobe_fleet::TargetId;
+use probe_common::index::TargetIndex;
+use serde::{Deserialize, Serialize};
+
+use super::topic::Topic;
+use crate::{IncidentScope, Rule, Severity, search::Finding};
+
+/// Who is notified of a host. Messages to others never delay the host's own.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Audience {
+    pub severity: Severity,
+    pub owner: Option<String>,
+    /// Pages for unwatched hosts have a backoff of their own, which delays no dead host.
+    #[serde(default)]
+    pub is_unwatched: bool,
+}
+
+/// A host that was removed while it was unannounced.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct RemovedHost {
+    pub id: TargetId,
+    /// With `group`.
+    pub labels: BTreeMap<String, String>,
+    pub domains: Vec<IncidentScope>,
+    pub audience: Audience,
+    /// When it failed, ms since the Unix epoch.
+    pub since: u64,
+}
+
+/// A decision to notify people of some hosts.
+#[derive(Clone)]
+pub struct Decision {
+    pub rule: Rule,
+    pub topic: Topic,
+    pub scope: IncidentScope,
+    pub hosts: Vec<TargetIndex>,
+    /// Hosts that the fleet no longer has, with their keys.
+    pub removed: Vec<(u64, RemovedHost)>,
+    pub elsewhere: Option<[u32; 2]>,
+}
+
+impl Decision {
+    pub fn new(rule: Rule, topic: &Topic, scope: IncidentScope, hosts: Vec<TargetIndex>) -> Self {
+        Self {
+            rule,
+            topic: topic.clone(),
+            scope,
+            hosts,
+            removed: Vec::new(),
+            elsewhere: None,
+        }
+    }
+
+    pub fn of(rule: Rule, topic: &Topic, finding: Finding) -> Self {
+        Self {
+            elsewhere: Some(finding.elsewhere),
+            ..Self::new(rule, topic, finding.scope, finding.hosts)
+        }
+    }
+
+    pub const fn is_single(&self) -> bool {
+        matches!(self.scope, IncidentScope::Target(_))
+    }
+}
