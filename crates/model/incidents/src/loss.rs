@@ -1,6 +1,9 @@
 //! Finds scopes that lose pings. A loss of 5 % is invisible in a minute of one host's pings, but visible in a minute of a rack's.
 //!
 //! The pings of a scope are counted by their age in intervals. All its hosts then have the symptom, and the tracker names the scope.
+//!
+//! A scope is lossy if its live hosts together exceed `loss_threshold`, the loss is spread over
+//! several hosts, and chance does not explain it. It recovers at half the threshold.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 

@@ -2,6 +2,9 @@
 //!
 //! A host that is renamed or listed again continues with its clocks. [`crate::register`] recognises
 //! it, and [`records`] keeps its state in between. A restart removes all hosts and adds them again.
+//!
+//! The tracker does this because it sees the whole fleet: with shards, a new name moves a host to
+//! other monitors. A returned host is `pending` until its next verdict, while its page goes on.
 
 pub mod change;
 pub mod records;

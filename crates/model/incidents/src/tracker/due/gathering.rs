@@ -1,4 +1,7 @@
 //! Ends the seconds for which a host waits for the other verdicts of its outage.
+//!
+//! The wait lasts while further hosts keep falling silent, but at most `MAX_GATHER` unless the
+//! interval is longer. A monitor that has just joined its cluster first pings the hosts itself.
 
 use probe_common::index::TargetIndex;
 

@@ -1,5 +1,7 @@
 //! Finds the hosts of the incidents that other monitors offer. By rule 4, the scope and the time of
 //! a headline imply its members.
+//!
+//! A cluster exchanges headlines, and each monitor assigns the members from the common verdicts.
 
 use std::collections::BTreeSet;
 

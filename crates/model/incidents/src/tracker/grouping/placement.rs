@@ -1,4 +1,8 @@
 //! Turns a decision into one incident for each owner, within `max_open`.
+//!
+//! Further hosts get a new incident, and the earlier one stays open: a pager notifies only of a new
+//! alert, and ending the old one would resolve it while its hosts are down. Hosts beyond the limit
+//! get the scope `other`. Only that incident hands its hosts to a successor, to bound the series.
 
 use std::collections::BTreeMap;
 

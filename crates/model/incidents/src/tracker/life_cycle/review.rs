@@ -1,5 +1,8 @@
 //! Reviews an open incident of hosts: how its members are doing, and which of them need another
 //! incident.
+//!
+//! Once half of the hosts have been well for `resolve_after`, one or two smaller incidents may take
+//! over the rest. Only changes and timers cause a review, so `replay` can skip idle time.
 
 use std::time::Duration;
 
