@@ -1,4 +1,11 @@
 //! What is done to the monitor, one after the other.
+//!
+//! The faults pause, starve, kill and upgrade the monitor. They take down and rename its interface,
+//! detach XDP, and change the gateway, the configuration, the key and DNS. They fill the disk,
+//! flood the ports and kill an agent. None steps the clock, because namespaces share it.
+//!
+//! To add a fault, write a function that returns when it is over, and add it to `FAULTS`. It is
+//! `disturbing` if verdicts may come later for it; a death of a host that answers is never excused.
 
 use std::{
     fs::{self, File},

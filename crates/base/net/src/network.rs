@@ -3,6 +3,10 @@
 //!
 //! Links and routes are read again completely when one of them changes, unless [`RouteFilter`]
 //! skips the change. Neighbours are reported one by one, because thousands can change separately.
+//!
+//! The monitor works without netlink, as in some containers: sockets send the pings, and outages of
+//! the monitor's own links are not noticed. If netlink fails or overflows, everything is read
+//! again.
 
 mod carrier;
 mod diversions;

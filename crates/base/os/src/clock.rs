@@ -1,4 +1,6 @@
 //! The clocks, and whether the real-time clock is synchronised or was stepped.
+//!
+//! A change of the clock by 0.9 s or more is a step, so a leap second counts.
 
 use std::time::Duration;
 

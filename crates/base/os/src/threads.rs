@@ -1,5 +1,9 @@
 //! Runs blocking work on separate threads. Tokio's `spawn_blocking` panics if the system allows no more threads, and never frees
 //! the work.
+//!
+//! Discovery, scrapes, incidents, actions, the history of events and the cluster have at least the
+//! priority of ordinary processes. Reloads, API searches, password checks of suspect clients and
+//! scrapes of only the details run ten nice levels below the pings.
 
 mod blocking;
 

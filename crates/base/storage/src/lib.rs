@@ -7,6 +7,11 @@
 //! | [`failure_log`] | logs once that writes fail, and once that they work again |
 //! | [`damage`] | reports damage to a file whose other records remain usable |
 //! | [`lock`] | keeps a second monitor out of the folder |
+//!
+//! A backup of a running monitor can be restored, because the monitor either appends to a file or
+//! replaces it as a whole. A record that the backup cuts off is skipped. Files that end in `.new`
+//! are unfinished replacements. The modification time of an event file says until when the monitor
+//! was recording.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,8 @@
 //! The simulated fleet: its addresses, its connections to the monitors, and their configuration.
+//!
+//! The veth pair has one queue per CPU, and the fleet takes frames in batches of 50 µs. Up to
+//! 131,072 hosts have addresses from `198.18.0.0/15`, larger fleets from `10.0.0.0/12`, and IPv6
+//! hosts from `2001:db8:1::/108`.
 
 use std::{
     io,

@@ -4,6 +4,12 @@
 //! before enough pings can have been missed. A verdict that breaks these limits is late if it has been true
 //! since the monitor fell behind, with its pings ([`Slowness`]) or with publishing, and false
 //! otherwise. All times are in ns of the monotonic clock.
+//!
+//! The simulator measures the monitor's delay from the pings that reach the fleet. Because probers
+//! fall behind unequally, a late verdict may be outdated by up to four times the delay. Publishing
+//! may add up to 10 s, counted from the last check without a late verdict. `detection` shows how
+//! late deaths were found. While the simulator itself sends replies `too late`, it does not check
+//! the verdicts on the hosts of `--late`.
 
 use std::{
     collections::{BTreeMap, HashMap},

@@ -1,4 +1,7 @@
 //! Incidents in the formats of chat and paging services.
+//!
+//! With `output: on`, the output of a failed job follows the summary. Its beginning is cut so that
+//! both fit into 800 characters.
 
 mod alertmanager;
 

@@ -1,5 +1,9 @@
 //! Decides which messages a rule with `trigger: incidents` sends. They become orders, so they are retried, saved and replicated like
 //! those about hosts.
+//!
+//! A monitor that was cut off or paused listens to the others for 3 s before it sends a message
+//! about an incident. It sends no start or update for an incident that has ended meanwhile, and
+//! lists the incidents that it missed.
 
 use std::{
     collections::{HashMap, HashSet},

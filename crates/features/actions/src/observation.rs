@@ -1,5 +1,8 @@
 //! Since when the monitor has observed each target without a break. After a restart, an outage of the monitor or a change of its
 //! address, a target may live although its verdict is still the old one, so no action begins until it could be judged again. Pure.
+//!
+//! A dead host stays `dead` while its link or route is gone. If that lasts for `dead_after` pings,
+//! the verdict is stale too, and rules wait for fresh pings.
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 

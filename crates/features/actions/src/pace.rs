@@ -2,6 +2,18 @@
 //!
 //! A service with a known limit has a [`Quota`] from the first request. Any receiver can also report overload. Then requests are
 //! spaced out, and each success shortens the gap.
+//!
+//! After an overload, requests resume 1 to 10 s apart. After a 502 or 504 without `Retry-After`, a
+//! page shows as failed, and other monitors of a cluster try to send it.
+//!
+//! | format | burst | pause after that | incidents in one message |
+//! | --- | --- | --- | --- |
+//! | `slack` | 1 | 1 s | as many as fit in 4,000 bytes |
+//! | `teams` | 5 | 15 s | as many as fit in 12,000 bytes |
+//! | `discord` | 3 | 2 s | as many as fit in 2,000 bytes |
+//! | `ntfy` | 10 | 10 s | as many as fit in 4,000 bytes |
+//! | `pagerduty` | 20 | 0.6 s | one |
+//! | `alertmanager` | no limit | | 64 |
 
 use std::time::Duration;
 

@@ -1,4 +1,21 @@
 //! What a monitor may do at a moment. Pure.
+//!
+//! The leader may be unable to reach the pager, may have `dry_run` on, or may not know of an
+//! incident. So any monitor that hears a majority also sends the webhooks of rules with `trigger:
+//! incidents`, in two cases:
+//!
+//! * A critical incident has opened, or a reported incident has ended, and 15 s later no monitor
+//!   has queued a message.
+//! * A message of any severity has waited for 15 s, and an attempt to deliver it has failed. If two
+//!   attempts in a row fail to reach the receiver, the other monitors also send the messages that
+//!   have waited for 15 s without an attempt.
+//!
+//! The monitors step in 5 s apart. A message can still arrive twice, with the same incident id and
+//! `action`. A message that only waits for a slow or rate-limited receiver stays with the leader.
+//! So do all commands, because a command may be a failover.
+//!
+//! That backup does not replace the stand-in. Only the stand-in runs commands for incidents, and
+//! sends tickets, while nobody leads.
 
 use heartprobe_incidents::Severity;
 use heartprobe_live::leadership::Term;

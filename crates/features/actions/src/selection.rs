@@ -1,4 +1,11 @@
 //! Selects the targets that a rule acts on: all that have been in a matching state for long enough, within the limits. Pure.
+//!
+//! When a group shrinks, `at_most` allows fewer hosts. A `command` action still stays in effect for
+//! the hosts that are down, so that `start` does not run twice in one outage. The limit ends such
+//! an action only if you lower `at_most` itself.
+//!
+//! A host that has recovered still counts towards `at_most` for `dead_after` pings. After a network
+//! outage, this gives the other hosts time to recover before the rule acts on them.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque},

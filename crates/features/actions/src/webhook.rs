@@ -1,4 +1,7 @@
 //! Notifies a web server of each change, following the Standard Webhooks specification.
+//!
+//! The monitor retries an end until every instance of Alertmanager has accepted it, for up to 100
+//! attempts, and then repeats it for 15 minutes.
 
 use std::{
     slice,

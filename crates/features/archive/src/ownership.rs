@@ -2,6 +2,8 @@
 //!
 //! A row belongs to the identity of a cluster, so a renamed cluster keeps its history, and two
 //! clusters with one name get a row each. Time is counted in polls of the table.
+//!
+//! The writer holds an advisory lock on the name that is chosen here.
 
 use std::collections::HashMap;
 

@@ -1,4 +1,6 @@
 //! Creates and migrates the tables and views.
+//!
+//! A change of the schema only adds. It is a new file in the folder `sql`, listed here.
 
 use crate::{database::Database, error::ArchiveError};
 

@@ -2,6 +2,8 @@
 //!
 //! Each upload compares the days from the cursor on, and an [`Audit`] compares the earlier
 //! ones. Every statement can be repeated, and the cursor moves last, so both may break off anywhere.
+//!
+//! A target's name is cut to 2,000 bytes and a group's to 500. Such a name ends with a hash.
 
 mod audit;
 mod history;

@@ -1,4 +1,8 @@
 //! Finds the certificates that need an incident.
+//!
+//! The critical incident is a separate incident with a new id, because an update of an existing
+//! alert would page nobody. The warning stays open beside it. A certificate that is first seen
+//! within its last 2 days gets only the critical incident.
 
 use std::{collections::BTreeMap, time::Duration};
 

@@ -1,6 +1,12 @@
 //! Which certificate each target has, from what all monitors see. No I/O and no clock.
 //!
 //! Silence changes nothing here: a certificate stays with its target until another one has been seen in its place for a while.
+//!
+//! A certificate's incidents end when no target has the certificate any more. A certificate counts
+//! as replaced when, for 12 intervals (one minute by default), the target has shown only
+//! certificates that expire later. If the old certificate comes back meanwhile, as from one of
+//! several servers behind a load balancer, it must stay away for 240 intervals. Both times are at
+//! least 12 s and at most an hour.
 
 use std::{cmp::Ordering, collections::HashMap, sync::Arc, time::Duration};
 

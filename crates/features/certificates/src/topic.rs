@@ -1,5 +1,7 @@
 //! How monitors tell each other which certificates they see. With sharding each one probes only some of the targets that share a
 //! certificate, and all must agree on when it is gone.
+//!
+//! If two monitors see different certificates on one target, the one that expires first counts.
 
 use std::{collections::HashMap, sync::Arc};
 

@@ -1,6 +1,20 @@
 //! Decides whether an outage of the monitor can have swallowed a report.
 //!
 //! Only a lost success needs an excuse, so the outage must lie where the job usually reports, and outlast the sender's retries.
+//!
+//! The monitor excuses a missing report only if the report can have been lost in an outage of the
+//! monitor. Both of these must hold:
+//!
+//! * The outage lasted over nine seconds, and so outlasted the retries of `heartprobe beat`. An
+//!   ordinary restart excuses nothing. For a job that reports by HTTP, a shorter outage at the
+//!   job's usual time counts too, because curl retries only if it is told to.
+//! * The outage came when the report was likely. After three runs, that is around the job's usual
+//!   delay or duration. Before that, it is any time within `grace` or `max_duration`.
+//!
+//! If the end of a run is excused, the job stays `running`, and the next run is due as usual. If a
+//! whole run is excused, the job is next due after the outage. An outage of less than half the
+//! job's usual duration can hide only the start of a run, so the monitor still waits `max_duration`
+//! for the end.
 
 use std::{ops::Range, time::Duration};
 

@@ -1,4 +1,7 @@
 //! Receives heartbeats by HTTP, at the paths that healthchecks has. A path is a secret, so none is logged or repeated in an answer.
+//!
+//! If the end of a run is reported again with the same `rid` and result, the monitor takes it for a
+//! retry. After half of the job's period, or ten minutes at most, it counts as a new run.
 
 mod rate_limit;
 mod relay;

@@ -1,4 +1,13 @@
 //! The last runs of a job. These types are saved on disk and sent to other monitors: add fields with a default, and rename none.
+//!
+//! The monitor keeps one output for each job, as long as its run is among the last 20. The output
+//! of a success is not kept, and `beat` does not send it.
+//!
+//! The output loses escape sequences and all control characters except the line feed. Tabs become
+//! spaces, and bytes that are not UTF-8 become `�`.
+//!
+//! The output follows the report. The incident waits up to ten seconds for it, so that the first
+//! message has it.
 
 mod maintenance;
 mod output;

@@ -1,4 +1,8 @@
 //! Keeps the jobs of the board in step with the configuration, the fleet and maintenance.
+//!
+//! A host that leaves the selector loses its job, and its incident ends. If the host returns within
+//! ten minutes, the job keeps its past runs. While a discovery source has not been read since the
+//! start, no host loses its job.
 
 use std::{
     collections::{HashMap, HashSet},

@@ -2,6 +2,10 @@
 //!
 //! Senders wait for this. So with many jobs, only the records that have changed since the last complete save are written, to a second
 //! file. That file is padded, and can be overwritten in place when the disk is full.
+//!
+//! On a full disk, the monitor uses space that it has reserved for the reports of a few hundred
+//! jobs. If that fails too, the sender gets an error and the monitor logs a warning. The report
+//! still counts until the next restart.
 
 use std::{
     collections::BTreeMap,

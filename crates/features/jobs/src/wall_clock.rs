@@ -1,4 +1,13 @@
 //! The wall clock of jobs. Recorded times move with its steps, so that every report keeps its age.
+//!
+//! A `cron` job stays due at its time of day. A time that the step has skipped is not due. A fixed
+//! time that comes again, after a step back of up to three hours, is not due a second time.
+//!
+//! This also holds for a step while the monitor is stopped, unless the machine reboots. After a
+//! reboot, a clock that has jumped forward looks like an outage.
+//!
+//! If only the sender's clock is set back, its reports look like replays. `heartprobe beat` then
+//! repeats them with the monitor's time.
 
 use heartprobe_os::clock;
 

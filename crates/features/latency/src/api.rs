@@ -1,4 +1,10 @@
 //! The history of delay and loss of a host, a group or a zone, as JSON or CSV.
+//!
+//! A `loss` or `slow` incident shows the graph of the host, group or zone that is its scope. Other
+//! scopes, such as a network, have no history. Their incidents show the graph of their first host.
+//! If that host has no history either, they show a zone that holds all their hosts, or else the
+//! first host's group. The title names what is shown. Incidents that the mesh has found link to its
+//! matrix instead.
 
 mod members;
 mod overview;

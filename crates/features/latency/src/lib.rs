@@ -2,6 +2,19 @@
 //!
 //! [`Samples`] collects one minute, the [`Store`] writes it and merges it into coarser steps, and [`read`] returns a series. A
 //! thread samples the rows of the probers. Times are in seconds since the Unix epoch.
+//!
+//! Steps are dated by the wall clock. If the clock is set forward, the graph has a gap. If it is
+//! set back, the repeated minutes replace the earlier ones.
+//!
+//! Killing the monitor loses at most the current minute. A minute with less than 15 s of samples is
+//! a gap.
+//!
+//! A slow, full or damaged disk causes gaps in the graph, and nothing else. The monitor logs
+//! damaged files, and names them below the graph and in the field `damage` of the API's response.
+//!
+//! The history has its own store. `RRDtool` and Whisper keep a file for each series, so a minute of
+//! 10,000 hosts dirties 10,000 pages. Embedded databases such as tsink store each of the eight
+//! numbers of a step as a series, and promise no size.
 
 #![forbid(unsafe_code)]
 

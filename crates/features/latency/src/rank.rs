@@ -1,4 +1,8 @@
 //! Ranks many series by their history, in one pass over the files.
+//!
+//! *Worst first* ranks by downtime and loss together during the time range, and then by the highest
+//! median round-trip time. Loss below 0.1 % does not count. *Slowest first* ranks by the highest
+//! median alone.
 
 use std::{collections::HashMap, io, ops::Range, path::Path};
 

@@ -1,4 +1,6 @@
 //! What the reports of agents add up to.
+//!
+//! Only failing pairs of hosts are stored. Healthy ones are counted by host and by pair of racks.
 
 use std::time::Duration;
 

@@ -1,4 +1,9 @@
 //! Decides which paths are cut, lossy or slow, and when that has lasted long enough for an incident.
+//!
+//! If the monitor's own pings show the same loss or delay as the mesh, only one incident opens.
+//!
+//! A fault must still show when its two worst hosts are left out, so one broken agent opens no
+//! incident.
 
 mod describe;
 

@@ -1,6 +1,9 @@
 //! The mesh: hosts ping each other, and the monitor names the broken path. See `docs/mesh.md`.
 //!
 //! [`Mesh`] is the monitor's side. It does no I/O and has no clock; the module `driver` gives it sockets and a thread.
+//!
+//! Agents push reports, and each assignment answers one. Polling would double the monitor's
+//! packets, and the echo defeats replays without clocks.
 
 #![forbid(unsafe_code)]
 

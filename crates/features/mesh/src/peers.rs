@@ -2,6 +2,11 @@
 //!
 //! The hosts of a leaf share their partner leaves, so that a pair of leaves has enough pairs of hosts to be judged. The partners
 //! change with each turn until all pairs have been covered. Inside a leaf a peer is found by consistent hashing.
+//!
+//! A host's peers have the same address family as the host.
+//!
+//! The racks that a rack is paired with change every 300 intervals, unless the path between them is
+//! in trouble. Adding or removing a host changes about 30 pairs of hosts.
 
 use std::hint::black_box;
 

@@ -2,6 +2,9 @@
 //!
 //! Of the suspects that fail about as badly as the worst one, the most likely takes its links, and the search repeats. Without the first
 //! condition, two cut pairs of sites would be blamed on the uplink that they share, although it works for all other sites.
+//!
+//! The mesh has its own search, because its suspects are pairs of zones, and its hosts have no
+//! symptoms.
 
 use std::hash::BuildHasher as _;
 

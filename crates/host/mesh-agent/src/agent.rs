@@ -1,6 +1,10 @@
 //! A host's side of the mesh: it accepts assignments, decides when to ping whom, and writes reports.
 //!
 //! Each monitor has a session of its own. The monitors of a cluster assign the same peers, and each peer is pinged only once.
+//!
+//! An agent sends its pings from eight source ports in turn, to cover several ECMP paths. It waits
+//! 0.9 s for each pong. The kernel times the pong, and the round-trip time excludes the time for
+//! which the peer held the ping. Agents report to the monitor after every ten pings.
 
 mod arrivals;
 mod peer;

@@ -1,6 +1,11 @@
 //! The regular expression of `body_matches`. If its whole automaton can be built with the
 //! configuration, a probe needs one lookup for each byte and stores nothing of the body. Counted
 //! repetitions such as `.{1,60}` have too many states for that, so they search a stored body.
+//!
+//! As in Go, each byte that is not valid UTF-8 counts as one unknown character. So `Gr..e` matches
+//! "Grüße" on a page in Latin-1, but `Grüße` does not.
+//!
+//! Either way no server can make a probe slow: the length of the expression bounds the work.
 
 use std::{
     collections::HashMap,

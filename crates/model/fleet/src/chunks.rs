@@ -1,4 +1,9 @@
 //! A vector whose copies share memory, so that the next fleet costs only what has changed.
+//!
+//! Fleets share the chunks of targets that are equal, so `Fleet::changes_since` can compare any two
+//! of them quickly. That needs no log of changes, and a reader may skip versions. Next hops,
+//! failure domains, latency zones, the roster and the name index patch themselves, and rebuild if
+//! the answer is `None`.
 
 use std::{
     array, fmt,

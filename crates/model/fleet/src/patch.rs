@@ -1,5 +1,8 @@
 //! Derives the next fleet from a few changed entries of discovered lists. The result equals a fleet
 //! that is built from all lists, and whatever would make that hard to ensure is left to a rebuild.
+//!
+//! The planner rebuilds for a reload, with adopted services, if a changed target is listed twice,
+//! and occasionally to free unused labels. A shard is always recomputed from the whole fleet.
 
 use std::sync::Arc;
 

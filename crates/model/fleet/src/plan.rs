@@ -1,4 +1,11 @@
 //! Plans the transition from the current fleet to the desired one. A plan covers all of the change, or is refused.
+//!
+//! Targets that stay keep their number, and so their row, counters, verdict and slot.
+//!
+//! A free number rests until the next fleet, so that a late pong meets no other target. That fleet
+//! is applied when the prober has completed the one before. Then nothing uses the number any more,
+//! be it a target's, a service's, a group's or a class's, and a fleet that changes for months needs
+//! no more numbers than one that does not.
 
 use std::sync::Arc;
 

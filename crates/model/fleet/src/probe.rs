@@ -1,4 +1,14 @@
 //! The ways in which a target can be probed.
+//!
+//! An ICMP echo request carries a signed ping, which the host returns unchanged. The monitor checks
+//! the signature, the source address and the time as usual, so blind forgeries and replays fail. An
+//! attacker on the path can reply for the host. Padding after the ping is ignored. A reply that
+//! truncates the ping does not count, and is logged.
+//!
+//! STAMP is unsigned, so the monitor puts 32 bits of its signature into the sequence number and
+//! timestamp, which the reflector echoes. An attacker who is not on the path must spoof the
+//! router's address, and guess both the port and these bits. The chance of guessing the bits is one
+//! in 4 billion. An attacker on the path can reply for the router.
 
 use std::time::Duration;
 

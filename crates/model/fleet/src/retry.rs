@@ -2,6 +2,14 @@
 //!
 //! They are spread between the first sign of silence and the verdict, and end with the first reply. An unanswered retry counts for
 //! nothing, so the verdict comes at its usual time. An answered one ends the run of missed pings.
+//!
+//! It takes 13 unanswered pings to rule out 30 % loss. The `dead_after` scheduled pings count
+//! towards these, so a host gets 10 retries by default. A host that is known to lose more gets up
+//! to 92.
+//!
+//! Only targets with `probe: heartprobe` get more than those 10 retries, because devices limit
+//! their replies to other probes. By default the 10 retries are about a second apart. With a
+//! `dead_after` of 13 or more, targets of other probes get no retries.
 
 use heartprobe_time::{Moment, nanos};
 

@@ -1,4 +1,13 @@
 //! Lists of targets that have not been read yet. Their targets are unknown, which does not mean that there are none.
+//!
+//! A source is unread in three cases:
+//!
+//! * At startup, the first attempt to read the source takes over 2 s.
+//! * An attempt has failed, and the monitor has no saved copy of the source.
+//! * The source belongs to a new group.
+//!
+//! An HTTP request times out after `refresh_interval`, but gets at least 30 s and at most 10
+//! minutes. The monitor retries HTTP and DNS sources with a backoff that starts at 1 s.
 
 use std::{collections::BTreeSet, fmt, sync::Arc};
 

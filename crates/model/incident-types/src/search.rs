@@ -2,6 +2,8 @@
 //!
 //! A candidate has n hosts, k of them bad, and the rest of the fleet has N and K. Its gain is how much more likely that is with two
 //! failure rates than with one. The best candidate is taken if its gain beats a penalty, its hosts are removed, and the search repeats.
+//!
+//! The gain is `L(k,n) + L(K,N) - L(k+K,n+N)`, where `L(k,n) = k ln(k/n) + (n-k) ln(1-k/n)`.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,13 @@
 //! Learns the usual round-trip time of a target, and detects when the target stays much slower. The state fits into one 64-bit word.
+//!
+//! The monitor learns a host's usual round-trip time from one sample every 30 s. Learning takes
+//! `slow_after`. It starts again after a restart of the monitor, unless the host was slow.
+//!
+//! A slow host recovers when it has been fast again for `slow_after`. If it stays slow for twelve
+//! times `slow_after`, an hour by default, the new level becomes the usual one and the incident
+//! ends. The usual time silently follows a drift of up to 1 % a minute.
+//!
+//! All these times stretch if the host's `interval` is above a tenth of `slow_after`.
 
 use std::time::Duration;
 

@@ -4,6 +4,9 @@
 //! Confirming pings follow, the first at once and the rest `confirm_interval` apart. They stop when the suspected ping or a newer one
 //! is answered, or after `dead_after` - 1 of them, which with the suspected ping is enough for a death. They are judged like any other
 //! ping.
+//!
+//! In a small fleet, each step can take 32 ms longer. Dead hosts get no confirming pings, and none
+//! are sent during an outage of the monitor's own network.
 
 use super::verdict::{PingState, Policy, State};
 

@@ -2,6 +2,9 @@
 //!
 //! Each outage adds a penalty of 1, and half of the penalty decays in 10 minutes. Three outages within a quarter of an hour are
 //! flapping, and so is one every nine minutes. It ends 10 to 20 minutes after the last one.
+//!
+//! Flapping begins above a penalty of 2, and ends at 1. A restart of the monitor resets the
+//! penalty.
 
 use std::{collections::HashMap, hash::Hash, time::Duration};
 

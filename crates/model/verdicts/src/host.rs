@@ -2,6 +2,11 @@
 //!
 //! Pings show whether the host answers, beats whether its services live. If they disagree, the newest sign decides: a service
 //! that ended before the host's last pong makes it a zombie; a beat after the first missed ping shows that the host is not dead.
+//!
+//! To be a zombie, the host must have answered a ping that was sent after the dead service's last
+//! heartbeat, unless the service reported its own failure. With a `session_timeout` below
+//! `interval` + `timeout`, the verdict therefore waits for the next reply. A zombie stays a zombie
+//! when one ping is lost.
 
 use super::verdict::State;
 

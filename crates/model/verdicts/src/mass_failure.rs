@@ -5,6 +5,14 @@
 //! these sets, and the best match becomes the suspect. The time of falling silent is stored per host, so the counts stay right when
 //! hosts leave the fleet or move within it.
 //!
+//! A mass failure begins when a host dies, and at least 60 % (`mass_failure_threshold`) of the
+//! responsive hosts of one interface, gateway or group have fallen silent together. "Together"
+//! means within the time from `critical` to `dead`, plus `interval` and `timeout`, which is 11 s by
+//! default. The mass failure ends when fewer than half as many hosts are silent.
+//!
+//! This search is separate from that of incidents, because `hold` must decide before the verdicts
+//! from which incidents are made.
+//!
 //! An update follows each batch of verdicts, so it looks only at the sets that have changed.
 
 mod counts;

@@ -17,6 +17,16 @@
 //!
 //! A beat can announce a restart. Then its service is `critical` until its next beat, and `dead` only after the time that it
 //! announced.
+//!
+//! After a receive outage or a restart of the monitor, a session's timeout starts again. There are
+//! two exceptions:
+//!
+//! * Between two heartbeats, only the first restart resets the timeout. Further restarts only pause
+//!   it. A monitor that keeps restarting therefore still finds a stopped service. A service that
+//!   has never sent a heartbeat gets up to two timeouts.
+//! * If the timeout is an hour or more, an outage of up to five minutes does not reset it, provided
+//!   that no heartbeat was expected yet. With `session_timeout: 26h` and `beat_interval: 24h`, for
+//!   example, a heartbeat is expected 22 to 26 hours after the previous one.
 
 use std::{ops::RangeInclusive, time::Duration};
 

@@ -19,6 +19,18 @@
 //!
 //! Three rules take precedence over the diagram. A single missed or late ping never changes a verdict. An unsent ping is not a missed
 //! one. Only pongs end `dead`; an outage of the monitor does not.
+//!
+//! A reply that reports excess load counts as late if the host is `up` or `overloaded`. In other
+//! states it counts as good, so that a busy host can recover. The newest load report applies. If
+//! `timeout` equals `interval`, one load report may count as two late replies.
+//!
+//! A dead host is `up` after `up_after` consecutive good replies. If some of the replies are late,
+//! the host is `overloaded` instead, after `up_after` or `critical_after` replies, whichever is
+//! more.
+//!
+//! `unknown` resets the count of missed pings. So does a pause of the monitor that lasts for
+//! `critical_after` intervals, after which a `critical` host is `unknown` until its next pings are
+//! judged. Only one pause does so until the host answers again, so repeated pauses hide no death.
 
 use serde::{Deserialize, Serialize};
 

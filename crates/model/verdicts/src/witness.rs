@@ -2,6 +2,8 @@
 //!
 //! Witnesses are asked in rounds, starting at the first missed ping. A target that a witness reached was alive when the round began,
 //! so it is dead only after `dead_after` later pings were missed. A real death is thus detected as quickly as without witnesses.
+//!
+//! `confirm_interval` does not speed up that verdict for a target that only witnesses could reach.
 
 use std::sync::Arc;
 

@@ -1,4 +1,14 @@
 //! Carries the gossip between the monitors by UDP, and follows which of them are there.
+//!
+//! Membership uses SWIM gossip over UDP. A monitor is `live` while it answers any peer, and becomes
+//! `silent` about 5 s after it hangs or is isolated. Peers notice a killed process at once, because
+//! its streams close. A monitor that stops cleanly announces the state `left`, which raises no
+//! warning.
+//!
+//! Monitors gossip their addresses, so a cluster survives address changes and DNS outages. One DNS
+//! name may serve for all monitors, because each monitor answers only messages that carry its own
+//! name. Datagrams are encrypted with XChaCha20-Poly1305. They cannot be replayed, and need no
+//! synchronised clocks.
 
 use std::{
     net::{self, SocketAddr},

@@ -11,6 +11,11 @@
 //! ```
 //!
 //! [`Election`] decides, without I/O or clock. `gateway` asks etcd.
+//!
+//! The leader holds the key `/heartprobe/leader` on a lease of 3 s, which it renews every second.
+//! It stops acting before the lease can expire, even if its machine was suspended. When etcd is
+//! down, the cluster has no leader after 3 s. If the key is deleted, the leader steps down at its
+//! next renewal, and a successor may have been elected by then.
 
 pub mod gateway;
 

@@ -1,5 +1,7 @@
 //! The evidence behind a monitor's votes, which a ballot has no room for. Monitors send it only for
 //! the few hosts where it matters. Releases up to 0.5.0 send none, and ignore it.
+//!
+//! It cannot be a new kind of vote, because older monitors would read that as `unknown`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -1,5 +1,14 @@
 //! Carries votes between the monitors of a cluster. Each has a stream of its own to every other, by which it tells its votes. All
 //! of that happens on one thread, which gives way to those that probe.
+//!
+//! The streams are direct, so no vote depends on a third monitor. The number of streams grows
+//! quadratically, which limits a cluster to 50 monitors. Streams use Noise (`NNpsk0`, X25519,
+//! ChaCha20-Poly1305, BLAKE2s) with the cluster key, and cannot be replayed.
+//!
+//! A new stream starts with the votes on every target that is not `up`. It then carries each
+//! change, and a keepalive every second. A vote takes 9 bytes, so an outage of 100,000 hosts sends
+//! 900 kB to each peer. For hosts with unsigned answers or a reused address, the stream also
+//! carries the evidence behind the vote, for up to 20,000 hosts with each message of votes.
 
 use std::{
     convert::Infallible,

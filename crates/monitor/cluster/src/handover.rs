@@ -3,6 +3,14 @@
 //! Each monitor has an assignment: the monitors that it hears, and how many of them observe a target. It observes its targets of
 //! its own assignment, and those that the other monitors expect of it, by theirs. When monitors come or go, it also goes on with
 //! its earlier targets until all members of the new assignment have judged theirs.
+//!
+//! Sharding needs no leader. When a monitor joins or leaves, only its own shard moves. While
+//! monitors disagree about who is a member, a host has too many observers rather than too few.
+//!
+//! When a monitor dies, the others take over its shard after 1 s, or after 4 s if its machine is
+//! gone. The time to reload that many hosts comes on top. The dead monitor's last votes remain
+//! valid for up to 30 s, and the new observer inherits `dead` and `zombie` verdicts, so alerts do
+//! not resolve and fire again. An old `up` vote never overrides a `dead` one.
 
 use std::{collections::BTreeMap, sync::Arc};
 

@@ -1,6 +1,10 @@
 //! How monitors announce their incidents, so that one outage has one id and one scope on all of them.
 //!
 //! The whole record of each ended incident is sent once on each stream, for a monitor that was away.
+//!
+//! The last 1,000 ended incidents are sent as soon as a monitor returns, at a rate of at least 20 a
+//! second. Older incidents come with the copies. An incident that ended during the absence gets the
+//! times that the other monitors saw.
 
 use std::{
     collections::HashSet,

@@ -1,5 +1,11 @@
 //! A monitor that hears no majority may have lost its path to the hosts too. So it doubts the
 //! silence that it finds meanwhile, until it is back and the host has had time to answer. Pure.
+//!
+//! If hosts fall silent while a monitor is cut off, that monitor votes `unknown` on them. After it
+//! reconnects, it pings them again before it changes these votes, which takes at most 30 s.
+//!
+//! After a hang, a monitor does not vote until it has had the time to notice `critical_after`
+//! missed pings. It waits at most 30 s.
 
 use std::{
     collections::{HashMap, HashSet},

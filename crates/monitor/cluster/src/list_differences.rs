@@ -1,5 +1,12 @@
 //! Finds the groups that monitors list differently. With shards, a host would go unwatched if its
 //! observers lacked it, so the monitors that agree on a group divide it among themselves. Pure.
+//!
+//! They do so after 3 s. If the differing groups have more than 10,000 hosts in all, these monitors
+//! wait for two minutes, and must be a majority.
+//!
+//! Such a large group may change so often that no two monitors ever have the same list. A monitor
+//! then counts as stale when its list has stood still through two minutes of changes. The other
+//! monitors take over its hosts, provided that they are a majority.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 

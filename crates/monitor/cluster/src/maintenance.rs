@@ -2,6 +2,10 @@
 //!
 //! Each message carries its sender's clock, so that a maintenance has the same remaining time on a monitor whose clock differs.
 //! Older versions ignore that field, and do not send it.
+//!
+//! Windows spread through a cluster within two seconds. Clock skew between the monitors does not
+//! affect them, provided that all monitors are new enough to show clock offsets in `heartprobe
+//! cluster status`.
 
 use std::{
     sync::Arc,

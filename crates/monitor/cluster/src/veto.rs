@@ -1,6 +1,14 @@
 //! Vetoes: a minority of a host's observers gets answers, and so keeps the host from being `dead`
 //! or a `zombie`. Anything can send a TCP reset or an ICMP reply, so only a signed veto also
 //! prevents the page.
+//!
+//! The disagreement must last for `up_after` × `interval` + `timeout` + 2 s, which is 8 s by
+//! default.
+//!
+//! A heartbeat counts while its service is `up`. One from before the disagreement counts for at
+//! most two minutes.
+//!
+//! If `quorum` is a number above the majority, that many monitors must see the failure.
 
 use heartprobe_verdicts::verdict::State;
 

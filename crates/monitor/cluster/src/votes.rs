@@ -1,4 +1,7 @@
 //! What the other monitors of the cluster hold of the targets and their services, as far as they are heard.
+//!
+//! Silence is a vote only among equal lists. A monitor that reaches a host which another misses
+//! says so explicitly. Otherwise a monitor that merely lacks the host would keep it up.
 
 use heartprobe_fleet::shares::{Assignment, TargetShare};
 use heartprobe_time::Moment;

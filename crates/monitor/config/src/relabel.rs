@@ -1,4 +1,6 @@
 //! `relabel_configs`: rewrites the labels of discovered targets, as Prometheus does.
+//!
+//! A target's labels may grow to 64 KiB, or to ten times their listed size if that is larger.
 
 use heartprobe_fleet::relabel::{
     RelabelAction, RelabelRule, from_go, is_label_name, is_label_template,

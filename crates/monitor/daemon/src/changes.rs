@@ -1,5 +1,8 @@
 //! Collects changes, has them planned, and applies the plan when the probers have completed the fleet before and the next hops
 //! are found.
+//!
+//! A rebuild of a million targets takes seconds. The loop continues meanwhile, and other changes
+//! wait for the next plan.
 
 use std::mem;
 

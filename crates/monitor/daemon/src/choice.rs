@@ -1,4 +1,7 @@
 //! Chooses by need how pings are sent and pongs are received. The cheapest way for a small fleet is the one that disturbs least.
+//!
+//! Loopback gets no program. It would slow down the whole machine for pongs that never crossed a
+//! wire.
 
 use heartprobe_config::{EngineChoice, HookChoice};
 use heartprobe_kernel::XdpMode;

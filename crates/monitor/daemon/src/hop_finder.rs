@@ -1,6 +1,9 @@
 //! Finds the next hops of targets on a separate thread, because a million targets would block the
 //! daemon's event loop. If only a few targets have changed, only these are looked up. The same
 //! thread follows changes of the neighbour table between requests.
+//!
+//! All targets are looked up if the network or the classes have changed, a route gains its first
+//! target or loses its last, or the numbers have run out.
 
 use std::{
     collections::BTreeSet,

@@ -5,6 +5,26 @@
 //! only the number's [`Hop`] is updated, and no row. Numbers from `capacity` on mean nothing to the kernel, which leaves their
 //! targets to the sockets. Each interface has one of them, for targets that need sockets; it tells the prober which interface
 //! they use.
+//!
+//! The source address comes from the kernel (`RTM_GETROUTE`), asked for one target of each path in
+//! use. If the answer differs from the route (as with a lightweight tunnel), the targets of that
+//! route use sockets, and the log says so.
+//!
+//! The neighbour comes from the kernel's table. A change updates one entry of the map and no row.
+//! While a neighbour is not resolved, its entry has no interface: its targets use sockets, whose
+//! pings make the kernel resolve it.
+//!
+//! Neighbours in use are checked every five seconds, at most 200 a second, by a request that the
+//! kernel sends (`NUD_PROBE`). The neighbour table does not see raw frames, and would otherwise
+//! drop the entry. If a gateway silently changes its Ethernet address, it is lost after these five
+//! seconds and three requests a second apart; then the sockets find it again.
+//!
+//! When a host falls silent, its neighbour is checked at once, also if sockets send the pings: the
+//! kernel trusts an Ethernet address for up to a minute.
+//!
+//! Sockets are also used for the monitor's own addresses, interfaces that are not Ethernet, VLANs
+//! in VLANs, VLANs by IEEE 802.1ad, VLANs on a bridge that filters them, an MTU that is too small
+//! for a ping, and everything beyond 65,535 next hops.
 
 mod on_link;
 mod routing;

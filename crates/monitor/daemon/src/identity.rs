@@ -1,4 +1,8 @@
 //! Keeps the [identity](heartprobe_live::identity) in the storage folder.
+//!
+//! The file is `identity.json`, and a monitor with an empty disk learns it from its peers. A
+//! monitor discards the stored identity if `/etc/machine-id` has changed, or if its cluster has
+//! none of its former peers.
 
 use std::{fs, io, path::Path, sync::Arc, time::Duration};
 

@@ -1,5 +1,12 @@
 //! Sets up the engines of each interface in use, as far as it supports what [`choice`](super::choice) wants. Interfaces can be
 //! removed and return.
+//!
+//! heartprobe tries interfaces; it has no list of drivers. It sends one frame to nobody, and the
+//! kernel gives the answer and the reason. The one exception is mlx5, whose answer depends on the
+//! CPU.
+//!
+//! Programs are never detached from an interface that exists. Detaching native XDP resets many
+//! NICs, which removes the routes, so detaching an interface without routes would repeat for ever.
 
 mod receive;
 mod transmit;

@@ -1,5 +1,13 @@
 //! The interface between the monitor and its features. A feature owns its settings, flags, threads, saved state, routes, series
 //! and cluster messages, and the monitor does not know it by name.
+//!
+//! A background thread is a `Worker` (`feature/src/worker.rs`), which ends when it is dropped.
+//! Workers and other long-lived threads and tasks start through `os/src/supervisor.rs`, and must
+//! report progress to it. Only probers and the publisher have their own, shorter limits.
+//!
+//! Incidents are part of the monitor, and not a feature, because the summary, the page, maintenance
+//! and the cluster all refer to them. The kinds and scopes of incidents are stored on disk, so
+//! their names stay in `incident-types` even if the feature that reports them is removed.
 
 #![forbid(unsafe_code)]
 

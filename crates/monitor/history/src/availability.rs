@@ -1,5 +1,23 @@
 //! How available targets were, from the events and the [roster](super::roster). Times are in ms since the Unix epoch, and
 //! [steady](super::clock) unless they are said to be by the wall clock.
+//!
+//! Removing a host ends its outage, unless the host is listed again within five minutes, in any
+//! group. There are two more exceptions for a group in which no host is up:
+//!
+//! * A host that is removed before it has ever answered counts as down from its addition. So an
+//!   autoscaler that cycles through a broken image causes downtime.
+//! * If the group loses its last hosts while they are down or `critical`, they count as down until
+//!   the group lists a host again, for at most 30 minutes.
+//!
+//! Neither applies to hosts in maintenance, or to a group that has since been deleted from the
+//! configuration.
+//!
+//! If a file in the storage folder is damaged, its readable records still count. The monitor logs
+//! the file once. The first lines of each affected report name the file and say what may be
+//! missing. With `--csv`, this is a warning on standard error.
+//!
+//! Reports count an `unknown` host as down if the cluster holds all of its parents dead, whichever
+//! monitors observe the parents.
 
 mod departures;
 pub(super) mod outages;

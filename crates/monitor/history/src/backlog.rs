@@ -1,5 +1,11 @@
 //! The events that wait for the recorder. The stream of events keeps only a few thousand, which a mass outage exceeds within
 //! milliseconds, so the recorder has a queue of its own.
+//!
+//! Events wait in memory while the disk is slow or the machine is busy, so they may be listed late.
+//! There is room for 500,000 events, or for one event per 200 bytes of a smaller
+//! `--storage.retention.size`. If more arrive, the monitor logs a warning, and the history has a
+//! gap until the waiting events are written. An outage that lies wholly within a gap is not
+//! recorded.
 
 use std::{
     collections::VecDeque,

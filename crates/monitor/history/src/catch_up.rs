@@ -2,6 +2,11 @@
 //!
 //! It asks one peer at a time, in turn. A peer answers with at most one [`Excerpt`], which the thread fetches part by part. So at
 //! most one part is ever queued in front of a vote.
+//!
+//! Catching up runs at low priority, one period at a time, so that it delays no votes.
+//!
+//! A period that is still growing, as when two monitors cannot reach each other for days, is copied
+//! once an hour.
 
 mod ledger;
 mod topic;

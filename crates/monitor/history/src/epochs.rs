@@ -1,5 +1,7 @@
 //! Maps the window of a report, which is by the wall clock, to the [steady time](super::clock) in which the report is counted. Times
 //! are in ms since the Unix epoch.
+//!
+//! A report that ends now includes what was recorded last, even if that is dated in the future.
 
 use std::ops::Range;
 

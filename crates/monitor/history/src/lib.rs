@@ -3,6 +3,10 @@
 //!
 //! In a cluster, each monitor records the whole fleet. For periods of which a peer has a better record, it stores a copy of that
 //! record. [`find`] and [`FleetHistory`] read the monitor's own record with these copies spliced in.
+//!
+//! The rows that `events --maintenance` adds have an empty group, the window's selector as their
+//! target, and no states. The monitor records the beginning and the end of a window only while it
+//! runs. In a cluster, it copies the missed rows from a peer.
 
 #![forbid(unsafe_code)]
 

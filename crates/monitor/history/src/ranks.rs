@@ -2,6 +2,10 @@
 //!
 //! Monitors that hear the same set of monitors get the same votes, and so record the same verdicts. A record therefore ranks by the
 //! set that its monitor heard. Each monitor copies every period for which a peer has a higher rank, so all end up with the highest.
+//!
+//! While all monitors hear each other, each keeps its own record. While one is missing, all take
+//! the same record, from 5 s before the loss is noticed until 10 s after the return. After the
+//! first hour, monitors that hear the same peers keep their own records.
 
 use std::{collections::VecDeque, ops::Range};
 

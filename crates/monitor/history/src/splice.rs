@@ -1,4 +1,9 @@
 //! Cuts a period out of one monitor's record, and splices such periods into another monitor's record. Times are in ms.
+//!
+//! For each period, the cluster uses the record of the monitor that heard the most peers. A monitor
+//! that was isolated therefore takes the majority's record. The other monitors store a copy of that
+//! record in `copies/`, which hides their own record of the period. A copy has the events, the
+//! maintenance, and the hosts that were added, removed or relabelled.
 
 use std::{
     collections::{HashMap, VecDeque},

@@ -1,5 +1,9 @@
 //! Maintenance: people work on these targets. They are judged and shown as always, but nobody is alerted, and actions wait.
 //! Operators can also hold the actions for all targets.
+//!
+//! `maintenance end` closes all overlapping occurrences of a window. It says when a recurring
+//! window reopens, and whether other windows still cover the hosts. If you give it a host name, it
+//! ends a window with a wider selector only if that window covers no other host.
 
 mod clock_steps;
 mod hosts;

@@ -1,6 +1,11 @@
 //! Drives the tracker of incidents, on a thread of its own: however large an outage is, pings and verdicts do not wait for it.
 //!
 //! It reads the verdicts and not the events, of which a large outage has more than any reader is guaranteed to get.
+//!
+//! After a pause of over 10 s, a lone monitor waits for new pings before it updates its incidents:
+//! 7 s by default, and at most 20 s. With a longer `interval`, a host that recovered during the
+//! pause can still page. An update that takes over 10 s counts as a pause, but every wait ends in
+//! an update.
 
 mod changes;
 mod gray;

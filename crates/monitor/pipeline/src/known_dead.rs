@@ -1,4 +1,9 @@
 //! Ends the maintenance of each known dead host when that host is up.
+//!
+//! A known dead host stays marked when it is removed from the inventory, in case it returns.
+//!
+//! The mark does not apply in another group. If the host comes up there, the mark is cleared,
+//! unless the monitor has restarted since the move.
 
 use std::{
     cell::LazyCell,

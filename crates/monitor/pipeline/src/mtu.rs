@@ -1,6 +1,14 @@
 //! Sends the large pings that find MTU black holes, on a thread of its own. [`MtuSearch`] decides on their sizes.
 //!
 //! All targets of a class begin their searches together, so that a rack's black hole becomes one incident.
+//!
+//! If a large ping fails eight times while small pings pass, the monitor searches for the largest
+//! size that passes, with one ping per `timeout`. It then opens the incident. With the defaults,
+//! the next check comes within a minute, and these steps take about 40 s more.
+//!
+//! The monitor sends at most 2,000 large pings a second, and does not check lossy hosts. Large IPv4
+//! pings have the IP identification 0. Behind a filter that drops such packets, the check has no
+//! result.
 
 use std::{
     cmp::Reverse,

@@ -1,5 +1,21 @@
 //! Finds out where the path to a dead host ends: a thread of its own that sweeps one path at a time. It is a reader of the
 //! events, so pings and verdicts never wait for it.
+//!
+//! A rejecting router or a routing loop is named: "the path ends at 198.51.100.9, which says
+//! prohibited", "the path has a loop".
+//!
+//! Traces use the target's own kind of probe, to pass firewalls, at up to 50 packets a second. They
+//! need no privileges.
+//!
+//! Traces run one at a time, and take about 6 s each. Up to 20 hosts wait in a queue, which takes
+//! two minutes to clear. Further hosts get no trace.
+//!
+//! A silent router is retried for two seconds, because many limit ICMP errors to one a second. If
+//! it stays silent, the path may extend further than reported.
+//!
+//! The earlier path comes from an hourly trace to one responsive host per IPv4 /24 or IPv6 /64.
+//! Silent routers or more than 1,800 networks lengthen that cycle. The monitor remembers 4,096
+//! networks.
 
 use std::{
     collections::VecDeque,

@@ -1,5 +1,14 @@
 //! Reports the faults of the monitor and of its inventory, as findings of the kind `unwatched`.
 //! Hosts that it cannot probe have a symptom instead, and are left to the tracker.
+//!
+//! `discovery` and `empty` have an incident for each group and condition. The first has the scope
+//! `unwatched=discovery` or `unwatched=empty`, and further ones have scopes such as
+//! `unwatched=discovery/db/unreadable`, `discovery/db/invalid` or `empty/db`. Once a cause has 20
+//! incidents, the remaining groups share one, such as `empty/*`.
+//!
+//! Each emptied file or URL has its own ticket, such as `empty/db/5f3a09c1`, which ends after an
+//! hour, or when it lists a target again. A deleted file counts only if its pattern matches no
+//! other file.
 
 mod monitor;
 mod namesakes;

@@ -1,4 +1,10 @@
 //! The AF_XDP engine: the prober writes whole frames, and the kernel hands them to the driver.
+//!
+//! AF_XDP uses copy mode. Zero-copy takes over a queue of the NIC, and depends on the driver. A
+//! packet socket would be simpler, but is slower.
+//!
+//! The daemon opens and closes AF_XDP sockets, and lends them to the probers: both calls can wait
+//! for the kernel's lock of the network configuration.
 
 mod queues;
 

@@ -1,4 +1,13 @@
 //! The sockets for beats: the kernel leaves some of them to user space, such as all that ask for an ack.
+//!
+//! Sessions are opened in user space and continue in the kernel. So the kernel needs no memory of
+//! earlier senders, and a living service costs one look for each beat. Acks are sent by the
+//! process, because the kernel would send them even if the process hangs.
+//!
+//! Services have rows after those of targets, in the same table, with their own numbers.
+//!
+//! Two CPUs that receive two beats of one service at the same moment may count one of them twice or
+//! not at all.
 
 use std::{
     io,

@@ -1,5 +1,10 @@
 //! The engine for probes that connect. The prober only hands them over: TCP probes have one thread, and TLS and HTTP probes another,
 //! so that no TLS handshake delays a TCP probe, and neither delays a ping. A fleet without them starts none.
+//!
+//! Each probe in flight takes a file descriptor. When descriptors run out, the monitor closes
+//! unanswered probes early, beginning with those of dead hosts, and counts them as unsent. Hosts
+//! that answer promptly stay `up`. Silent hosts may be `unknown` for a while before they are
+//! `dead`.
 
 mod attempt;
 mod chains;

@@ -1,4 +1,20 @@
 //! The engines of a running monitor as one: those for raw frames first, then sockets for the remaining targets.
+//!
+//! AF_XDP and the kernel engine send *raw frames*. They do so on Ethernet interfaces and VLANs on
+//! which eBPF receives the replies. The monitor first tests the interface with one frame of a local
+//! experimental protocol, addressed to itself. Raw frames bypass the monitor's netfilter,
+//! conntrack, traffic control and packet captures. The monitor therefore still uses sockets in
+//! these cases:
+//!
+//! * For addresses that policy routing or IPsec may affect. The monitor follows changes within a
+//!   second, or within two seconds with a million targets.
+//! * For groups with their own source or DSCP.
+//! * For VLAN interfaces on a bridge with `vlan_filtering`.
+//! * For unresolved neighbours, so that the kernel resolves them.
+//! * After a missed ping, and then once in twelve pings, so that no host is `dead` only because raw
+//!   frames fail.
+//! * For a host that repeatedly answers pings from sockets, but not raw frames. Such a host may
+//!   need NAT. The monitor tries raw frames again every hour.
 
 use std::net::SocketAddr;
 

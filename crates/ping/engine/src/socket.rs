@@ -2,6 +2,9 @@
 //!
 //! Each family has one socket for each of the monitor's ports. When a target is first to be pinged by ICMP, its family also gets
 //! ICMP sockets, whose identifiers are the same numbers.
+//!
+//! Where it could be attached, the program `stamp` writes time and tag into a ping as it leaves, so
+//! that waiting in a batch is not part of the round-trip time.
 
 mod egress;
 mod flush;

@@ -4,6 +4,10 @@
 //!
 //! Programs are attached by links, if the kernel has them. A link is a file descriptor, so the kernel detaches the programs
 //! however the daemon ends. Nothing is pinned.
+//!
+//! The eBPF object is committed. It is the same on every machine, so users need no LLVM.
+//! `kernel/build.rs` refuses an object whose digest does not match the sources. `cargo xtask test
+//! --only lint` builds it again, and fails if the same compiler gives other bytes.
 
 mod attach;
 pub mod check;

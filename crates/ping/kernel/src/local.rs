@@ -1,4 +1,7 @@
 //! The map of this machine's addresses, by which the programs tell local from forwarded traffic.
+//!
+//! The program `receive` runs before NAT. A forwarded connection to which NAT gave a local address
+//! and a port of the monitor is limited to 1,000 packets a second on each CPU.
 
 use std::collections::BTreeSet;
 

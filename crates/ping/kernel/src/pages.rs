@@ -1,4 +1,7 @@
 //! The maps that grow with the fleet, see [`probe_common::pages`].
+//!
+//! The table reserves address space for the largest fleet, and the planner maps each new BPF array
+//! into it before its rows are used, so readers see one array. Without a page, the sockets receive.
 
 use std::{
     collections::HashSet,

@@ -15,6 +15,10 @@
 //!
 //! A call costs about 13 µs in addition to its pings. So it should be rare if few pings are due: at most one every few
 //! milliseconds.
+//!
+//! The program that receives also sends. Before the kernel runs live frames, it adds the program to
+//! its XDP dispatcher, which takes some 30 ms unless the program is already attached to an
+//! interface. So there is one program for both.
 
 use std::{
     io,

@@ -1,5 +1,7 @@
 //! Checks each death by silence against this machine's links. Linux can report a lost carrier up to a second late, so a death waits
 //! until the links have been read again, usually for a millisecond. Pings and all other verdicts go on meanwhile.
+//!
+//! The check includes the links below a VLAN, bond or bridge. A verdict waits at most 2 s for it.
 
 use std::{collections::VecDeque, time::Duration};
 

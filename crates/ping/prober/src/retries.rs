@@ -2,6 +2,17 @@
 //!
 //! A policer has the most tokens just before a burst of scheduled pings, and none just after it. So
 //! retries wait for the next burst, and lead it.
+//!
+//! A prober that is behind schedule sends at most 5,000 retries a second.
+//!
+//! Most of the budget is reserved for hosts whose next missed ping would make them `dead`. The
+//! other silent hosts share a tenth of the scheduled rate, and at least 2 retries a second. If that
+//! is not enough, their retries and witnesses wait until the last interval before the verdict.
+//!
+//! So that a dead site cannot use up the budget, a host has priority if other hosts with the same
+//! settings in its /24 or /64 still answer. Lossy hosts and hosts that have had few retries come
+//! next. When the budget is used up, hosts are judged with fewer retries, and
+//! `heartprobe_retries_skipped_total` rises.
 
 use std::{cmp::Reverse, collections::BinaryHeap, net::IpAddr, time::Duration};
 

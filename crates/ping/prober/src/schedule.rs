@@ -8,6 +8,10 @@
 //!
 //! A monitor that cannot keep up delays the rest of its schedule. So every target is still pinged in turn and evenly, but less
 //! often, and no burst follows a stall.
+//!
+//! Even pacing comes before CPU time. Slots become due together only until they hold 32 pings or
+//! span 32 ms. Longer ticks would save wake-ups, but their bursts overflow the queues of slow
+//! links. A ping that cannot change an opinion is judged in the next of these turns.
 
 use std::{ops::RangeInclusive, time::Duration};
 

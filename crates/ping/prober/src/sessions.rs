@@ -1,4 +1,13 @@
 //! Judges services by their beats: each when its session could have changed, by one look at its row.
+//!
+//! A sender that asks for no acks cannot know that a heartbeat was lost, so the monitor extends its
+//! session instead. The session lasts two `beat_interval`s longer for each lost ping among the
+//! host's last 60, and at most ten `beat_interval`s longer. On a lossy path, the death of such a
+//! service is therefore found later, by up to 50 s with the defaults. The monitor does not extend
+//! sessions of an hour or more, sessions of dead hosts, or any session with `retries: off`.
+//!
+//! When a session ends, its row is closed, so that the next beat arrives at the sockets and is
+//! noticed at once.
 
 use std::time::Duration;
 

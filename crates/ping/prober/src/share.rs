@@ -1,4 +1,7 @@
 //! Divides the targets among several probers.
+//!
+//! Each prober has a part of the rows, and its own schedule, pings in flight, engines and ports, so
+//! these need no locks. The first prober hears all beats, so it also has all targets with services.
 
 use heartprobe_fleet::Fleet;
 use probe_common::index::TargetIndex;

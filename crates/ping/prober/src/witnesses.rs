@@ -1,5 +1,11 @@
 //! Witnesses: other hosts that are asked to ping a target that this monitor misses. [`heartprobe_verdicts::witness`] decides what
 //! their reports prove.
+//!
+//! The monitor prefers other groups and gateways, and skips a witness for ten minutes if it fails
+//! to report.
+//!
+//! For a dead target, one witness is asked after every eighth ping. At most 4,000 targets a second
+//! get witnesses.
 
 use std::{
     collections::{HashSet, VecDeque},

@@ -1,4 +1,10 @@
 //! The addresses of the names that redirects lead to. A thread of its own asks DNS, so that no other probe waits for an answer.
+//!
+//! If a name has several addresses, the probe tries the next one after a refusal, or when half of
+//! the remaining time has passed without a connection. Names are resolved in the background, and
+//! cached for up to a minute. While DNS does not answer, the last address is used. If there is
+//! none, the probe counts as unsent, so the target becomes `unknown`. A remote server cannot
+//! redirect a probe to a loopback or link-local address.
 
 use std::{
     collections::HashMap,

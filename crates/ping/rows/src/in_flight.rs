@@ -1,4 +1,10 @@
 //! Pings in flight: sent, and not yet at their timeout.
+//!
+//! A ping is in flight until its timeout, and its state is one bit in its row. The kernel needs no
+//! map of outstanding pings.
+//!
+//! A ping is opened before it is sent. A process that dies in between leaves nothing behind,
+//! because a new one starts with a new epoch.
 
 use std::collections::VecDeque;
 

@@ -3,6 +3,8 @@
 //! The kernel cannot evict an entry while it resolves the address, nor for up to a minute after the
 //! last packet. In a full table no program reaches a new neighbour, not even 127.0.0.1. So a ping
 //! first takes a lease on an entry for that time, and there are fewer leases than entries.
+//!
+//! A fixed choice of targets would waste the table on empty addresses and long intervals.
 
 use std::{
     cmp::Reverse,

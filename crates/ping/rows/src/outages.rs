@@ -10,6 +10,14 @@
 //! | the monitor was stopped, or its machine suspended | everything |
 //!
 //! A few lost frames do not make an outage. Each of them explains one missing pong, see [`LocalOutages::claim_lost_frame`].
+//!
+//! The outage of a removed interface, such as a tunnel, lasts until an interface of the same name
+//! is up, or the host is routed through a new one.
+//!
+//! If a NIC drops less than one frame in 20, each dropped frame excuses one missing reply from that
+//! time, provided that the host answered its previous ping. This delays detection by at most one
+//! interval. The monitor reads the drop counters every 250 ms, which can be too late for a shorter
+//! `timeout`.
 
 mod lost_frames;
 

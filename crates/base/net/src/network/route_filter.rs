@@ -3,6 +3,9 @@
 //!
 //! A change that covers no watched address is only noted. The network is read as soon as an
 //! address in such a prefix is watched.
+//!
+//! A new target in such a prefix waits up to 5 s for that. Any other change, and any lost netlink
+//! message, has the whole network read.
 
 use std::{collections::BTreeSet, net::IpAddr, sync::Arc, time::Duration};
 

@@ -1,4 +1,16 @@
 //! The routes, and which one a packet takes.
+//!
+//! The route of a target is the one with the longest prefix in the main and local routing tables.
+//! For multipath routes, a hash of the address chooses the path, weighted as the route says. The
+//! kernel's own hash contains a secret, so raw frames and sockets may use different paths to one
+//! target.
+//!
+//! Nexthop objects with `net.ipv4.nexthop_compat_mode` off are not followed. Sockets send the
+//! pings, and the monitor is unfit until the first reply proves a link.
+//!
+//! The main and local routing tables decide through which interface a target is reached. If policy
+//! routing sends its pings elsewhere, their pongs are timed at the sockets, and an outage of that
+//! interface is noticed only if the pongs return by it.
 
 use std::{net::IpAddr, ops::Range};
 

@@ -1,4 +1,9 @@
 //! Resolves names in the background, for as long as somebody wants their addresses.
+//!
+//! A name is resolved again when its TTL expires or its host becomes `critical`, but after 5 s at
+//! the earliest and one hour at the latest. Unless the target has `beats_from: target`, its name is
+//! resolved at most once per `interval`, or per `confirm_interval` if that is set. Changes to
+//! `/etc/hosts` and `/etc/resolv.conf` apply within seconds.
 
 use std::{
     net::IpAddr,

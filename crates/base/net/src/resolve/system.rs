@@ -1,4 +1,7 @@
 //! The system's resolver: what `/etc/resolv.conf` and `/etc/hosts` say, and a lookup by them.
+//!
+//! Name servers are asked in the order of `/etc/resolv.conf`, unless it has `options rotate`. The
+//! next server is asked only after an error or a timeout.
 
 use std::{
     fmt::Display,

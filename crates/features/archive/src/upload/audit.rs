@@ -1,4 +1,9 @@
 //! When the past is compared with the database again. Times are in ms since the Unix epoch.
+//!
+//! The local history is the truth wherever it has a record. Copies change the past behind the
+//! cursor, and so does a restore. So a copied period is compared at once, and the whole history on
+//! connecting, after a restore, and every five minutes. A large history is compared less often, so
+//! that this takes about 1 % of the time.
 
 use std::time::{Duration, Instant};
 

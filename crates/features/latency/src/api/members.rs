@@ -1,4 +1,14 @@
 //! Chooses the hosts or zones that an overview ranks.
+//!
+//! An overview shows hosts, or the zones of the finest label of `topology`. Zones are the default
+//! on the page of a coarser zone, such as a site. They are also the default if most hosts have no
+//! history of their own. The graph of a zone covers all its hosts, whatever their group.
+//!
+//! The monitor reads the history of at most 2,000 hosts or zones. If there are more hosts, it first
+//! takes the hosts that are lossy, slow or not up now, and then the hosts whose state changed last.
+//! If there are more zones, it takes the zones with the largest fraction of hosts that are lossy,
+//! slow or not up. The page then says that some are left out, because their past trouble does not
+//! show.
 
 use std::{cmp::Reverse, collections::BTreeMap};
 

@@ -1,4 +1,9 @@
 //! Samples every host into the series that it belongs to: its own, its group's and its zones'.
+//!
+//! A step holds the 5th, 25th, 50th, 75th and 95th percentile of the round-trip times. The monitor
+//! samples each host's newest reply every 5 s, or every 20 s above 50,000 hosts. The percentiles of
+//! a longer step are estimated from those of its parts. A step's loss counts every ping outside of
+//! outages.
 
 use std::{
     collections::HashMap,

@@ -1,4 +1,9 @@
 //! A monitor that gets beats, and its answers.
+//!
+//! The agent resolves the monitors' names every five minutes. It also resolves a name after each
+//! heartbeat that gets no ack, at most once a second, and sends a heartbeat to a new address within
+//! a second. After three intervals without an ack, the agent tries the name's other addresses, each
+//! for ten seconds.
 
 use std::{collections::HashMap, net::SocketAddr, time::Duration};
 

@@ -1,4 +1,7 @@
 //! Computes the stages that lead to the next fleet, from the configuration, the discovery sources and the adopted services.
+//!
+//! Each target has an `Origin`, so the targets of the configuration are taken from the current
+//! fleet, and no second copy of them is kept.
 
 use std::{collections::BTreeMap, sync::Arc};
 

@@ -1,4 +1,7 @@
 //! The series of incidents. Alerts take their labels from a series that never changes them.
+//!
+//! The total of a page is part of the label `cause`, so that alert rules from earlier releases show
+//! it too.
 
 use std::{io, sync::Arc};
 

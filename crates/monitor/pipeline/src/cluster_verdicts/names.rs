@@ -2,6 +2,9 @@
 //!
 //! A monitor refuses that other host only if the target has used its own name before. So monitors
 //! share that fact, and withhold an `up` that they may have formed without it.
+//!
+//! Until a monitor has heard its peers, it casts no vote on a target that shares its address and
+//! has not answered under its own name.
 
 use std::{
     collections::{HashMap, HashSet},

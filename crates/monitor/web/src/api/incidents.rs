@@ -1,4 +1,8 @@
 //! Open and past incidents.
+//!
+//! The incidents of the last hour come first, then older and recovered ones. Within each part, the
+//! order is by severity, then by extent (half of a scope, several hosts, one host), and then newest
+//! first. One incident is answered with its first 200 hosts.
 
 mod first_step;
 

@@ -1,4 +1,10 @@
 //! Beats that arrive at the sockets: which service each belongs to, whether it counts, and the answer to its sender.
+//!
+//! If no target has the heartbeat's host name, the monitor looks for a target that has this service
+//! and the heartbeat's source address. Configured names take precedence, and a service accepts only
+//! one unknown name at a time. A sender that was matched at one address is accepted at another only
+//! after it has stopped sending from the first. A renamed host takes over its service as soon as
+//! the heartbeats of its old name are overdue, unless its new name is another target's.
 
 use std::{net::IpAddr, sync::Arc};
 

@@ -1,5 +1,13 @@
 //! The silence of a service proves nothing while beats arrive that may be its own, but that count
 //! for a namesake or for nobody.
+//!
+//! Such a service is `unknown` and not `dead` until they stop, because one healthy host may have
+//! several addresses. If the service has never been heard, that is any heartbeat with its names.
+//! Otherwise it is one from a new sender of the same boot, or one from an unlisted address, unless
+//! that machine was already running under another boot. Heartbeats from a sender that was already
+//! active while the service worked are ignored. Once the service is `dead`, only a sender from the
+//! same boot makes it `unknown` again. With `beats_from: target`, this rule does not apply to the
+//! first host.
 
 use heartprobe_fleet::{BeatsFrom, Claim};
 use heartprobe_rows::sessions::Sessions;

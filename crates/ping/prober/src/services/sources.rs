@@ -1,4 +1,8 @@
 //! Matches beats by their source, if a host has several addresses or shares its name.
+//!
+//! A heartbeat may come from no address of the namesakes, as through NAT or by HTTP. It counts for
+//! the first host, unless that host has sent from its own address since the monitor started. A
+//! statically configured target is first, and the others follow by the name of their group.
 
 use std::{
     collections::{BTreeSet, HashMap},
