@@ -20,6 +20,7 @@ pub mod literal;
 pub mod matchers;
 mod name_search;
 mod namesakes;
+mod numbers;
 mod parents;
 mod part;
 mod patch;

@@ -4,7 +4,7 @@ use probe_common::index::TargetIndex;
 
 use super::{
     Fleet,
-    index::{Numbers, hash},
+    numbers::{Numbers, hash},
 };
 
 /// Answers like [`Fleet::named`]. It indexes the names once the lookups have cost as much as that.

@@ -7,7 +7,7 @@ use probe_common::index::TargetIndex;
 
 use super::{
     Fleet, Identity, Name, Origin, Target, TargetId,
-    index::{Numbers, hash},
+    numbers::{Numbers, hash},
 };
 
 /// The hosts of one group that discovery lists under one name. It prints as a warning.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use foldhash::HashMap;
 
-use super::{Class, Fleet, Identity, LabelSet, Target, index::hash};
+use super::{Class, Fleet, Identity, LabelSet, Target, numbers::hash};
 
 /// Patches never free a set of labels or a class. A rebuild does, when they have added one for
 /// this many targets.

@@ -9,7 +9,7 @@ use probe_common::index::{ClassIndex, TargetIndex};
 
 use super::{
     ChunkedVec, Class, Fleet, Group, Identity, Target,
-    index::{Numbers, hash},
+    numbers::{Numbers, hash},
 };
 
 /// How many targets after the last match are compared before the index is built.

@@ -7,7 +7,7 @@ use probe_common::{host::short_identity, index::TargetIndex};
 
 use super::{
     Fleet, Target,
-    index::{Numbers, hash},
+    numbers::{Numbers, hash},
 };
 
 /// The host names at each address that has several, by address and [`short_identity`].

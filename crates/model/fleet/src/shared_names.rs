@@ -9,7 +9,7 @@ use probe_common::{index::TargetIndex, siphash::identity};
 
 use super::{
     Fleet, Name, Origin, Target,
-    index::{Numbers, hash},
+    numbers::{Numbers, hash},
 };
 
 /// The claim of a service to the beats that carry the shared name of its host.

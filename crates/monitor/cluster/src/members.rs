@@ -6,7 +6,11 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use heartprobe_metrics::Unfit;
 
-use super::{fleet_digest::FleetDigest, gossip::Presence, quorum::Quorum};
+use super::{
+    fleet_digest::FleetDigest,
+    gossip::Presence,
+    quorum::{Quorum, VotingRules},
+};
 
 /// All monitors of a cluster, by their numbers.
 pub type Members = Arc<[MemberStatus]>;
@@ -87,6 +91,15 @@ const IN_MINORITY: u8 = 1 << 6;
 
 /// The bit for `confirms_up`.
 const CONFIRMS_UP: u8 = 1 << 5;
+
+impl VotingRules {
+    /// Tells whether enough monitors are heard, this one included, so that a target can be dead.
+    pub fn has_quorum(self, members: &[MemberStatus]) -> bool {
+        let needed = (self.monitors / 2 + 1).max(self.quorum.size(self.observers));
+        let heard = members.iter().filter(|member| member.is_heard());
+        heard.count() >= needed.into()
+    }
+}
 
 impl MemberStatus {
     /// Returns whether its votes count. With a link down, it still judges the hosts on other links.

@@ -6,8 +6,6 @@
 
 use heartprobe_verdicts::{cause::Cause, verdict::State};
 
-use super::members::MemberStatus;
-
 /// How many monitors must agree that a target is down.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Quorum {
@@ -37,15 +35,6 @@ pub struct VotingRules {
     pub observers: u8,
     /// How many of these must agree.
     pub quorum: Quorum,
-}
-
-impl VotingRules {
-    /// Tells whether enough monitors are heard, this one included, so that a target can be dead.
-    pub fn has_quorum(self, members: &[MemberStatus]) -> bool {
-        let needed = (self.monitors / 2 + 1).max(self.quorum.size(self.observers));
-        let heard = members.iter().filter(|member| member.is_heard());
-        heard.count() >= needed.into()
-    }
 }
 
 /// The opinion of one monitor on a target or a service.

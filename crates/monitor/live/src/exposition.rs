@@ -7,7 +7,7 @@ mod exceptions;
 mod family;
 mod incidents;
 mod monitor;
-mod parts;
+pub(crate) mod parts;
 mod services;
 mod target_families;
 mod targets;

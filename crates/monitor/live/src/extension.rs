@@ -14,7 +14,7 @@ use serde_json::{Map, Value};
 
 use crate::{
     delivery::Delivery,
-    exposition::{ScrapePart, text::Text},
+    exposition::{parts::ScrapePart, text::Text},
 };
 
 /// The hooks through which the monitor calls a feature. Probers never call them.

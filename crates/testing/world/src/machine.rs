@@ -5,6 +5,7 @@ pub mod clock;
 mod devices;
 mod engine;
 mod files;
+mod links;
 pub mod log;
 mod peers;
 mod process;
@@ -90,7 +91,7 @@ impl<'a> Machine<'a> {
         let routes = |state: MonitorState| (state.unrouted, state.has(Fault::TunnelDown));
         if old.map(routes) != Some(routes(new)) {
             self.network
-                .send_modify(|old| *old = devices::network(&new, old).into());
+                .send_modify(|old| *old = links::network(&new, old).into());
         }
         let is_reconfigured = old.map(|old| old.groups) != Some(new.groups);
         if is_reconfigured {

@@ -7,7 +7,7 @@ use heartprobe_verdicts::beat_sequence::{BeatSequence, HostHealth};
 use probe_common::{beat::Beat, siphash::Key, wire::HEALTH_UNKNOWN};
 use rand::RngExt as _;
 
-use super::{World, clock, devices};
+use super::{World, clock, links};
 use crate::fleet::{self, DATABASES, SERVICES, has, members};
 
 /// The agent's defaults.
@@ -67,7 +67,7 @@ impl Agent {
     fn send(&mut self, host: usize, world: &mut World, is_goodbye: bool) {
         let arrival = Arrival {
             source: (world.state.addresses.of(host), 40_000).into(),
-            interface: devices::interface(1 << host),
+            interface: links::interface(1 << host),
             at: clock::monotonic(),
         };
         let health = HostHealth {

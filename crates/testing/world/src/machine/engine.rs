@@ -19,7 +19,7 @@ use probe_common::{
     wire::{HEALTH_UNKNOWN, Message},
 };
 
-use super::{SharedWorld, clock, devices};
+use super::{SharedWorld, clock, links};
 use crate::fleet::{self, has};
 
 const RTT_NS: u32 = 300_000;
@@ -97,7 +97,7 @@ impl Engine for WorldEngine {
                 receive_pong(table, class, target, seq, &name)
             });
             if answers {
-                row.set_ingress(devices::interface(1 << host));
+                row.set_ingress(links::interface(1 << host));
             }
             if left && port == TCP_PORT {
                 self.observed.target_states.count_ping(target);
