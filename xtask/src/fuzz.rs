@@ -63,7 +63,7 @@ fn fuzz_programs(root: &Path, longest: Duration) -> Result<()> {
         process::run(
             process::cargo()
                 .current_dir(root)
-                .args(crate::test::programs::TEST_LIBRARIES.split(' '))
+                .args(process::TEST_LIBRARIES.split(' '))
                 .args(["--quiet", "--package", "heartprobe-kernel"])
                 .args(["tests::random_frames", "--", "--ignored"])
                 .env("HEARTPROBE_FRAMES", FRAMES.to_string()),

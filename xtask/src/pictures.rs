@@ -5,8 +5,9 @@ use std::{env, path::Path, process::Command};
 use anyhow::Result;
 
 use crate::{
-    process, setup,
-    test::programs::{BUILD_E2E, TEST_LIBRARIES},
+    process::{self, TEST_LIBRARIES},
+    setup,
+    test::programs::BUILD_E2E,
 };
 
 /// The tests that draw `heartprobe demo` and `heartprobe run`. They take turns with the page's port.

@@ -12,6 +12,10 @@ use std::{
 use anyhow::{Context as _, Result, bail};
 use rustix::thread::{CapabilitySet, capabilities};
 
+/// Selects the tests of the libraries that further `--package` options name. xtask has no library,
+/// so it is not built, but it gives all dependencies the features of the whole workspace.
+pub const TEST_LIBRARIES: &str = "test --locked --package xtask --lib";
+
 /// Returns a command of the cargo that runs this program.
 pub fn cargo() -> Command {
     let mut cargo = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));

@@ -8,10 +8,7 @@ use std::{
 
 use anyhow::{Context as _, Result, ensure};
 
-use crate::{
-    process::{self, cargo},
-    test::programs::TEST_LIBRARIES,
-};
+use crate::process::{self, TEST_LIBRARIES, cargo};
 
 /// The simulation of whole monitors.
 const WORLD: &str = "tests::promises_hold_in_random_worlds";

@@ -10,7 +10,7 @@ use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
 
 use super::case::TestCase;
-use crate::process;
+use crate::process::{self, TEST_LIBRARIES};
 
 /// The arguments of cargo that build the product as the tests run it, and the end-to-end tests.
 /// With those, cargo also builds the programs for the soak and the pictures.
@@ -27,10 +27,6 @@ const UNOPTIMIZED_TESTS: [&str; 6] = [
     "heartprobe-verdicts",
     "probe-common",
 ];
-
-/// Selects the tests of the libraries that further `--package` options name. xtask has no library,
-/// so it is not built, but it gives all dependencies the features of the whole workspace.
-pub const TEST_LIBRARIES: &str = "test --locked --package xtask --lib";
 
 /// A library, program or integration test that has tests.
 pub struct TestProgram {
