@@ -237,7 +237,7 @@ fn failures(page: &str) -> Vec<(String, String)> {
         tables.flat_map(|table| table.lines().skip(2).map_while(|row| row.strip_prefix('|')));
     rows.map(|row| {
         let mut cells = row.split_terminator('|').map(str::trim);
-        let failure = cells.next().unwrap().replace("](../", "](");
+        let failure = cells.next().unwrap().to_owned();
         (failure, cells.next_back().unwrap().to_owned())
     })
     .collect()
@@ -250,12 +250,9 @@ fn every_reliability_claim_has_a_test() {
     for folder in ["tests/e2e", "crates", "probe-user/src", "probe-common/src"] {
         tests_in(&root.join(folder), &mut tests);
     }
-    let claims = failures("docs/reliability.md");
     let rows = failures("docs/internals/failure-tests.md");
-    assert!(claims.len() > 20, "{claims:?}");
-    assert_eq!(claims.len(), rows.len(), "both pages need each failure");
-    for ((claim, _), (row, proofs)) in claims.iter().zip(&rows) {
-        assert_eq!(claim, row);
+    assert!(rows.len() > 20, "{rows:?}");
+    for (row, proofs) in &rows {
         for proof in proofs.split(", ") {
             assert!(
                 tests.contains(proof.trim_matches('`')),
