@@ -125,6 +125,9 @@ impl Prober {
         if !self.may_have_lost(row, flight) {
             let class = &self.fleet.classes[row.class().get()];
             self.metrics.count_missed(class.group, before.state);
+            if !flight.is_retry {
+                self.observed.recent_pings.add(flight.target, None);
+            }
             // A retry has overtaken this scheduled ping.
             if !flight.is_retry && before.state.is_up() && class.confirm_interval.is_none() {
                 let states = &self.observed.target_states;
@@ -180,15 +183,19 @@ impl Prober {
         observed
             .target_states
             .record_loss(target, lost, !flight.is_retry, class.loss);
+        // If the timeout is as long as the interval, the next ping may be answered already.
+        let mut pong = observed.pong(target);
+        if pong.0 != flight.seq {
+            pong = observed
+                .target_states
+                .previous_pong(target, row)
+                .unwrap_or(pong);
+        }
         if !flight.is_retry {
-            observed
-                .recent_pings
-                .add(target, Some(observed.pong(target).1));
+            observed.recent_pings.add(target, Some(pong.1));
         }
         if class.own_histogram {
-            observed
-                .rtt_histograms
-                .observe(target, observed.pong(target));
+            observed.rtt_histograms.observe(target, pong);
         }
     }
 

@@ -81,6 +81,10 @@ impl Prober {
         if reason != PingReason::Schedule {
             self.admit_follow_ups(&mut unreached, clock);
         }
+        let rows = self.observed.table.rows();
+        for &target in &unreached {
+            self.observed.target_states.save_rtt(target, &rows[target]);
+        }
         engine.send(
             &self.observed.table,
             &self.classes,

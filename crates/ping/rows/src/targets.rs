@@ -69,7 +69,11 @@ struct TargetEntry {
     boot: AtomicU32,
     /// How often the boot has changed.
     boots: AtomicU32,
+    /// The round-trip time of the last ping but one, ns; 0 = not known.
+    previous_rtt: AtomicU32,
 }
+
+const _: () = assert!(size_of::<TargetEntry>() == 40);
 
 /// What is counted of a target.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -229,6 +233,24 @@ impl TargetStates {
         pings.store(pings.load(Relaxed).wrapping_add(1), Relaxed);
     }
 
+    /// Saves the last ping's round-trip time, which the next pong replaces in the row. Only for
+    /// the prober, before each ping.
+    #[inline]
+    pub fn save_rtt(&self, target: TargetIndex, row: &Row) {
+        let (seq, rtt_ns) = row.pong();
+        // `u32::MAX` stands for a time that does not fit.
+        let is_known = seq == row.sent() && rtt_ns != u32::MAX;
+        let saved = if is_known { rtt_ns } else { 0 };
+        self.entries[target].previous_rtt.store(saved, Relaxed);
+    }
+
+    /// Returns the sequence number and round-trip time (ns) of the last ping but one, if it was
+    /// answered before the last ping left.
+    pub fn previous_pong(&self, target: TargetIndex, row: &Row) -> Option<(u32, u64)> {
+        let rtt_ns = self.entries[target].previous_rtt.load(Relaxed);
+        (rtt_ns != 0).then(|| (row.sent().wrapping_sub(1), rtt_ns.into()))
+    }
+
     /// Counts a late pong. Only for the prober.
     pub fn count_late(&self, target: TargetIndex) {
         self.entries[target].late.fetch_add(1, Relaxed);
@@ -256,6 +278,8 @@ impl TargetStates {
             .store(PingState::default().to_bits(), Relaxed);
         let TargetEntry {
             ping_state: _,
+            // Each ping overwrites it.
+            previous_rtt: _,
             loss,
             tally,
             pings,

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use heartprobe_fleet::{Class, Probe};
 use heartprobe_verdicts::verdict::State;
+use probe_common::index::TargetIndex;
 
 use self::network::Site;
 
@@ -168,4 +169,41 @@ fn hosts_with_a_long_interval_share_the_neighbour_table() {
     let mut site = Site::new(3_000, every(Duration::from_mins(5))).on_link(|_| true);
     assert!(site.run(900).neighbours <= 922);
     assert_eq!(site.count(State::Up), 3_000);
+}
+
+#[test]
+fn each_ping_keeps_its_own_result_when_the_timeout_equals_the_interval() {
+    const MILLIS: [Option<u32>; 9] = [
+        Some(1),
+        None,
+        Some(6),
+        Some(1),
+        Some(3),
+        None,
+        None,
+        Some(2),
+        Some(2),
+    ];
+    for retries in [false, true] {
+        let class = Class {
+            retries,
+            own_histogram: true,
+            ..every(Duration::from_secs(1))
+        };
+        let mut site = Site::new(1, class);
+        // The first ping leaves in second 1.
+        site.network.rtt = |second| Some((*MILLIS.get(second as usize - 1)?)? * 1_000_000);
+        site.run(12);
+        let observed = &site.network.observed;
+        let pings = observed.recent_pings.get(TargetIndex(0));
+        let millis = |rtt: Duration| (rtt.as_secs_f64() * 1e3).round() as u32;
+        let pings: Vec<_> = pings.iter().map(|rtt| rtt.map(millis)).collect();
+        assert_eq!(pings[..MILLIS.len()], MILLIS, "retries: {retries}");
+        if !retries {
+            assert_eq!(
+                observed.rtt_histograms.get(TargetIndex(0)).sum_ns,
+                15_000_000
+            );
+        }
+    }
 }

@@ -37,6 +37,8 @@ pub struct Cost {
 pub struct Network {
     pub is_alive: fn(u32) -> bool,
     pub loss_percent: u64,
+    /// The round-trip time (ns) to record for a ping that leaves in this second; `None` loses it.
+    pub rtt: fn(u64) -> Option<u32>,
     /// Pings per second.
     pub policer: Option<f64>,
     tokens: f64,
@@ -99,8 +101,10 @@ impl Engine for Network {
         for target in targets.drain(..) {
             let row = &table.rows()[target];
             let seq = row.open();
-            if self.answers(target.0, row.round(), at.0) {
-                row.record(seq, 1_000, false, HEALTH_UNKNOWN, 0);
+            if self.answers(target.0, row.round(), at.0)
+                && let Some(rtt) = (self.rtt)(at.0 / SECOND)
+            {
+                row.record(seq, rtt, false, HEALTH_UNKNOWN, 0);
             }
             departures.push(Departure {
                 target,
@@ -161,6 +165,7 @@ impl Site {
         let network = Network {
             is_alive: |_| true,
             loss_percent: 0,
+            rtt: |_| Some(1_000),
             policer: None,
             tokens: 0.0,
             refilled: 0,
