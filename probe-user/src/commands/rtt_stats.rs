@@ -26,6 +26,10 @@ impl RttStats {
         self.squares += difference * (millis - self.mean);
     }
 
+    pub const fn count(&self) -> u64 {
+        self.count
+    }
+
     /// Returns minimum, mean, maximum and standard deviation, in milliseconds.
     pub fn figures(&self) -> Option<[f64; 4]> {
         let deviation = (self.squares / self.count as f64).sqrt();

@@ -1,7 +1,10 @@
 //! The round-trip times of each target's last pings, to show how it went before a host died. Written by the prober.
 
 use std::{
-    sync::atomic::{AtomicBool, AtomicU8, Ordering::Relaxed},
+    sync::atomic::{
+        AtomicBool, AtomicU8,
+        Ordering::{Acquire, Relaxed, Release},
+    },
     time::Duration,
 };
 
@@ -49,6 +52,16 @@ impl PingRing {
     }
 }
 
+/// Counts one target's pings beyond those that are kept, see [`RecentPings::count_new`].
+#[derive(Clone, Copy, Debug, Default)]
+pub struct PingCounter {
+    /// Pings that were answered or missed. Retries are not among them.
+    pub judged: u32,
+    /// Pings that were answered.
+    pub answered: u32,
+    next: u8,
+}
+
 impl RecentPings {
     /// Creates it for `targets` targets.
     pub fn new(targets: usize) -> Self {
@@ -80,7 +93,7 @@ impl RecentPings {
         if let Some(ring) = self.ring(target) {
             let next = usize::from(ring.next.load(Relaxed));
             ring.pings[next].store(rtt_ns.map_or(MISSED, encode), Relaxed);
-            ring.next.store(((next + 1) % KEPT) as u8, Relaxed);
+            ring.next.store(((next + 1) % KEPT) as u8, Release);
         }
     }
 
@@ -92,6 +105,20 @@ impl RecentPings {
         let (newer, older) = ring.pings.split_at(ring.next.load(Relaxed).into());
         let pings = older.iter().chain(newer).map(|ping| ping.load(Relaxed));
         pings.filter(|&ping| ping != NONE).map(decode).collect()
+    }
+
+    /// Adds a target's pings since the last call to `counter`. Call it before 90 have gathered.
+    pub fn count_new(&self, target: TargetIndex, counter: &mut PingCounter) {
+        let Some(ring) = self.ring(target) else {
+            return;
+        };
+        let end = ring.next.load(Acquire);
+        while counter.next != end {
+            let ping = ring.pings[usize::from(counter.next)].load(Relaxed);
+            counter.judged = counter.judged.saturating_add((ping != NONE).into());
+            counter.answered = counter.answered.saturating_add((ping >= ANSWERED).into());
+            counter.next = (counter.next + 1) % KEPT as u8;
+        }
     }
 
     /// Forgets a target, because its number may be reused. Only for the prober.
@@ -117,6 +144,18 @@ fn decode(ping: u8) -> Option<Duration> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn counter_outlasts_the_ring() {
+        let (pings, mut counter) = (RecentPings::new(1), PingCounter::default());
+        for ping in 1..=400 {
+            pings.add(TargetIndex(0), (ping % 4 != 0).then_some(1));
+            if ping % 50 == 0 {
+                pings.count_new(TargetIndex(0), &mut counter);
+            }
+        }
+        assert_eq!((counter.judged, counter.answered), (400, 300));
+    }
 
     #[test]
     fn last_pings_are_kept_in_order() {

@@ -1,5 +1,6 @@
-//! Collects each host's round-trip times for the summary. The monitor keeps only the newest time
-//! exactly, so a thread reads it several times per interval. That adds nothing to a ping's cost.
+//! Collects each host's pings and round-trip times for the summary. The monitor keeps only the
+//! newest time exactly, so a thread reads it several times per interval. That adds nothing to a
+//! ping's cost. The monitor's own counters would include retries and earlier runs.
 
 use std::{
     io,
@@ -13,6 +14,9 @@ use std::{
 };
 
 use heartprobe_live::{readings::TargetReading, snapshot::Live};
+use heartprobe_os::threads;
+use heartprobe_rows::recent_pings::PingCounter;
+use probe_common::index::TargetIndex;
 
 use super::summary::HostResult;
 use crate::commands::rtt_stats::RttStats;
@@ -32,10 +36,13 @@ struct Samples {
     /// The sequence number of the last reply that was counted.
     seq: u32,
     times: RttStats,
+    pings: PingCounter,
 }
 
 impl Samples {
-    fn add_if_new(&mut self, (seq, nanos): (u32, u64)) {
+    fn update(&mut self, live: &Live, host: TargetIndex) {
+        live.observed.recent_pings.count_new(host, &mut self.pings);
+        let (seq, nanos) = live.observed.pong(host);
         if seq != 0 && seq != self.seq {
             self.seq = seq;
             self.times.add(nanos);
@@ -49,6 +56,7 @@ impl Sampler {
         let thread = thread::Builder::new()
             .name("sampler".into())
             .spawn(move || {
+                threads::yield_to_probers();
                 let mut hosts = Vec::new();
                 while stopped.recv_timeout(sample(&live, &mut hosts))
                     == Err(RecvTimeoutError::Timeout)
@@ -56,8 +64,8 @@ impl Sampler {
                 let snapshot = live.snapshot();
                 let results = snapshot.readings(None).map(|reading| {
                     let mut host = hosts.get(reading.index.get()).copied().unwrap_or_default();
-                    host.add_if_new(live.observed.pong(reading.index));
-                    result(&live, &reading, host.times)
+                    host.update(&live, reading.index);
+                    result(&live, &reading, &host)
                 });
                 results.collect()
             })?;
@@ -77,7 +85,7 @@ fn sample(live: &Live, hosts: &mut Vec<Samples>) -> Duration {
     let fleet = live.fleet.load_full();
     hosts.resize(fleet.targets.len(), Samples::default());
     for (index, _) in fleet.iter() {
-        hosts[index.get()].add_if_new(live.observed.pong(index));
+        hosts[index.get()].update(live, index);
     }
     let first = fleet.iter().next();
     first.map_or(FIRST_PAUSE, |(_, target)| {
@@ -85,17 +93,23 @@ fn sample(live: &Live, hosts: &mut Vec<Samples>) -> Duration {
     })
 }
 
-fn result(live: &Live, reading: &TargetReading<'_>, times: RttStats) -> HostResult {
-    let row = &live.observed.table.rows()[reading.index];
-    let sent = reading.pings();
-    // A ping that may still be answered is not lost.
-    let is_in_flight = reading.missed() == 0 && row.sent() != row.pong().0;
-    let received = reading.pongs();
+fn result(live: &Live, reading: &TargetReading<'_>, host: &Samples) -> HostResult {
+    let (sent, received) = if host.pings.judged > 0 {
+        (host.pings.judged, host.pings.answered)
+    } else {
+        // The run was shorter than a timeout, or the fleet is too large to keep recent pings.
+        let row = &live.observed.table.rows()[reading.index];
+        let is_in_flight = reading.missed() == 0 && row.sent() != host.seq;
+        (
+            row.sent().saturating_sub(is_in_flight.into()),
+            host.times.count() as u32,
+        )
+    };
     HostResult {
         name: reading.target.label().to_string(),
-        sent: sent.saturating_sub(is_in_flight.into()).max(received),
+        sent,
         received,
-        times,
+        times: host.times,
         cause: reading.cause(),
     }
 }
