@@ -6,6 +6,7 @@ mod chart;
 mod groups;
 mod hosts;
 mod overview;
+mod pings;
 mod screen;
 mod target;
 #[cfg(test)]
@@ -38,8 +39,8 @@ use tokio::{
     time::interval,
 };
 
-pub use self::view::TopMode;
 use self::view::TopView;
+pub use self::{pings::OVERDUE_ADVICE, view::TopMode};
 use super::api::{ApiClient, MonitorArgs};
 
 /// Time between two pictures in which nothing happens: they tell how old the last answer is.

@@ -12,6 +12,7 @@ use heartprobe_verdicts::cause::Cause;
 
 use crate::commands::{
     rtt_stats::RttStats,
+    top::OVERDUE_ADVICE,
     words::{self, counted},
 };
 
@@ -66,7 +67,7 @@ impl HostResult {
 pub fn text(hosts: Vec<HostResult>, elapsed: Duration) -> String {
     let all = counted(hosts.len(), "host");
     let (mut living, silent): (Vec<_>, Vec<_>) =
-        hosts.into_iter().partition(|host| host.received > 0);
+        hosts.into_iter().partition(|host| host.times.count() > 0);
     let replied = living.len();
     if replied > MAX_ROWS {
         sort_by_rank(&mut living, |host| -host.badness());
@@ -89,9 +90,16 @@ pub fn text(hosts: Vec<HostResult>, elapsed: Duration) -> String {
                 number((replied - FEW) as u32)
             )?;
         }
-        let (pinged, others): (Vec<_>, Vec<_>) = silent.iter().partition(|host| host.sent > 0);
+        let (overdue, silent): (Vec<_>, Vec<_>) = silent
+            .iter()
+            .partition(|host| matches!(host.cause, Cause::RepliesOverdue(_)));
+        let (pinged, others): (Vec<_>, Vec<_>) = silent.into_iter().partition(|host| host.sent > 0);
         write_silent(f, "no reply from", &pinged)?;
         write_silent(f, "no result for", &others)?;
+        if !overdue.is_empty() {
+            write_ranges(f, "no reply in time from", &overdue)?;
+            writeln!(f, "  {OVERDUE_ADVICE}")?;
+        }
         let elapsed = duration::rounded(elapsed.as_millis() as u64);
         writeln!(
             f,
@@ -102,7 +110,7 @@ pub fn text(hosts: Vec<HostResult>, elapsed: Duration) -> String {
     text.to_string()
 }
 
-/// Gives a few hosts a line each. Of many hosts, consecutive IPv4 addresses form a range.
+/// Gives a few hosts a line each.
 fn write_silent(f: &mut fmt::Formatter<'_>, title: &str, hosts: &[&HostResult]) -> fmt::Result {
     if hosts.len() <= FEW {
         for host in hosts {
@@ -114,6 +122,11 @@ fn write_silent(f: &mut fmt::Formatter<'_>, title: &str, hosts: &[&HostResult]) 
         }
         return Ok(());
     }
+    write_ranges(f, title, hosts)
+}
+
+/// Lists hosts. Consecutive IPv4 addresses form a range.
+fn write_ranges(f: &mut fmt::Formatter<'_>, title: &str, hosts: &[&HostResult]) -> fmt::Result {
     let bits = |host: &HostResult| host.name.parse().ok().map(Ipv4Addr::to_bits);
     let mut ranges = hosts
         .chunk_by(|one, next| bits(one).is_some_and(|one| bits(next) == Some(one.wrapping_add(1))));

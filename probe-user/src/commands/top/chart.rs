@@ -18,8 +18,10 @@ pub fn draw_rtts(frame: &mut Frame<'_>, area: Rect, subject: &str, rtts: &[Optio
     let shown = rtts.iter().rev().take(area.width.into());
     let longest = shown.clone().flatten().copied().reduce(f64::max);
     let title = longest.map_or(subject.to_owned(), |longest| {
-        let longest = milliseconds(longest);
-        format!("{subject}, up to {longest}; ░ is a missed ping")
+        // The monitor stores these times to within 6 %.
+        let millis = longest * 1e3;
+        let decimals = usize::from(millis < 10.0) + usize::from(millis < 1.0);
+        format!("{subject}, up to about {millis:.decimals$} ms; ░ is a missed ping")
     });
     let chart = Sparkline::default()
         .data(shown.map(|rtt| rtt.map(|rtt| (rtt * 1e9) as u64)))

@@ -17,7 +17,7 @@ use ratatui::{
 
 use super::{
     answer::TopAnswer,
-    view::{TopList, TopView},
+    view::{TopList, TopMode, TopView},
     widgets::{draw_list, style, widest, without_behind},
 };
 use crate::commands::words::{loss, millis};
@@ -80,11 +80,12 @@ pub fn draw(frame: &mut Frame<'_>, area: Rect, view: &TopView, answer: &TopAnswe
     );
     let mut columns = counts(groups);
     if let Some(delays) = &answer.delays {
-        append_if_fits(
-            &mut columns,
-            times(groups, delays),
-            area.width.saturating_sub(name),
-        );
+        let mut times = Vec::from(times(groups, delays));
+        if view.mode == TopMode::Pings {
+            // A group's loss omits outages, and would contradict the loss of its hosts.
+            times.pop();
+        }
+        append_if_fits(&mut columns, times, area.width.saturating_sub(name));
     }
     let head = columns
         .iter()
@@ -115,7 +116,7 @@ pub fn draw(frame: &mut Frame<'_>, area: Rect, view: &TopView, answer: &TopAnswe
 }
 
 /// Appends the times, in place of empty columns if need be. They never displace a count.
-fn append_if_fits(columns: &mut Vec<Column>, times: [Column; 3], room: u16) {
+fn append_if_fits(columns: &mut Vec<Column>, times: Vec<Column>, room: u16) {
     let fits = |columns: &[Column]| {
         columns
             .iter()

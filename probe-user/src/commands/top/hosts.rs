@@ -38,9 +38,6 @@ pub fn draw(frame: &mut Frame<'_>, area: Rect, view: &TopView, answer: &TopAnswe
         frame.render_widget(Paragraph::new(text).block(rule), area);
         return;
     }
-    if targets.iter().any(|target| times(target).is_some()) {
-        rule = rule.title(Line::from(TIMES_HEAD).right_aligned());
-    }
     let names = targets.iter().map(|target| &*target.id.target);
     let (widths, rows): (_, Vec<_>) = if view.mode == TopMode::Pings {
         let room = rest(area, &[STATE, TIMES + MIN_SPARKLINE]);
@@ -62,6 +59,10 @@ pub fn draw(frame: &mut Frame<'_>, area: Rect, view: &TopView, answer: &TopAnswe
             .map(|target| fleet_row(target, [group, name, rest]));
         (widths, rows.collect())
     };
+    // Over rows that are cut, the headings would stand above the wrong figures.
+    if rest(area, &widths) >= TIMES && targets.iter().any(|target| times(target).is_some()) {
+        rule = rule.title(Line::from(TIMES_HEAD).right_aligned());
+    }
     let widths = widths
         .into_iter()
         .map(Constraint::Length)
@@ -185,7 +186,7 @@ fn title(answer: &TopAnswer) -> String {
         TopOrder::Worst => ", worst first",
         TopOrder::Newest => ", newest first",
         TopOrder::Configured => "",
-        TopOrder::Answered => ", living first",
+        TopOrder::Answered => ", responders first",
         TopOrder::Rtt => ", slowest first",
         TopOrder::Jitter => ", most jitter first",
         TopOrder::Loss => ", most loss first",

@@ -33,7 +33,7 @@ const HELP: &str = "
  q              quit
 
  rtt is the last round-trip time. jitter is the mean difference between
- consecutive ones, also in ms. loss covers the last 60 pings; ░ is a lost one.
+ consecutive ones, also in ms. loss covers the recent pings; ░ is a lost one.
  A group's median and p99 are over the rtt of its hosts.
  On the map, ! is down and not announced yet; x has been down for over an hour.
  The cursor follows its host, except in the first line of a list.";

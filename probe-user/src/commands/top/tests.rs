@@ -356,6 +356,26 @@ fn one_liner_has_a_chart_and_says_nothing_of_paging() {
 }
 
 #[test]
+fn one_liner_shows_and_sorts_by_the_loss_of_the_sparkline() {
+    let mut view = timed_view(TopMode::Pings);
+    let mut answer = view.answer.take().unwrap();
+    answer.query.order = super::answer::TopOrder::Loss;
+    let returned = &mut answer.targets.targets[1];
+    (returned.loss, returned.sparkline) = (Some(0.0), vec![None, None, None, Some(0.001)]);
+    view.update(Ok(answer));
+    let seen = screen(&view, 80, 24, NOW);
+    assert!(
+        seen.find("75.0%").unwrap() < seen.find("20.0%").unwrap(),
+        "{seen}"
+    );
+}
+
+#[test]
+fn times_that_are_cut_have_no_heading() {
+    assert!(!screen(&timed_view(TopMode::Pings), 36, 12, NOW).contains("jitter"));
+}
+
+#[test]
 fn times_displace_no_count_of_a_group() {
     let mut view = timed_view(TopMode::Fleet);
     let group = &mut view.answer.as_mut().unwrap().summary.groups[0];

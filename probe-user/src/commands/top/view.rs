@@ -14,6 +14,7 @@ use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 
 use super::{
     answer::{TopAnswer, TopOrder, TopQuery},
+    pings,
     widgets::{is_well, novelty},
 };
 
@@ -179,7 +180,7 @@ impl TopView {
             return;
         }
         if self.mode == TopMode::Pings {
-            remove_paging(&mut answer);
+            pings::adapt(&mut answer);
         }
         sort_by_rank(&mut answer.summary.groups, |group| -in_trouble(group));
         if self.answer.is_none() && answer.delays.is_some() {
@@ -330,16 +331,6 @@ impl TopView {
         } else {
             self.query.group = None;
         }
-    }
-}
-
-/// Removes incidents and what they say about each host.
-fn remove_paging(answer: &mut TopAnswer) {
-    answer.summary.incidents.clear();
-    answer.summary.mass_failures.clear();
-    let opened = answer.opened.iter_mut().map(|opened| &mut opened.summary);
-    for target in answer.targets.targets.iter_mut().chain(opened) {
-        target.paging = None;
     }
 }
 

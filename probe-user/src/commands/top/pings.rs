@@ -1,0 +1,45 @@
+//! Adapts the monitor's answers to `heartprobe run HOST...`, whose user thinks of `ping`.
+
+use heartprobe_live::ranking::sort_by_rank;
+use heartprobe_web::api::targets::TargetSummary;
+
+use super::answer::{TopAnswer, TopOrder};
+
+/// The end of a cause that names a key of the configuration, and the text that replaces it.
+const OVERDUE: &str = "its replies come after timeout";
+pub const OVERDUE_ADVICE: &str = "too slow; raise the timeout with -i, up to 4s";
+
+/// Removes incidents, counts outages as loss, and words advice for the command line.
+pub fn adapt(answer: &mut TopAnswer) {
+    answer.summary.incidents.clear();
+    answer.summary.mass_failures.clear();
+    let opened = answer.opened.iter_mut().map(|opened| {
+        opened
+            .summary
+            .sparkline
+            .clone_from(&opened.recent_rtt_seconds);
+        &mut opened.summary
+    });
+    for target in answer.targets.targets.iter_mut().chain(opened) {
+        target.paging = None;
+        target.loss = loss_with_outages(target).or(target.loss);
+        if target.verdict.cause.contains(OVERDUE) {
+            OVERDUE_ADVICE.clone_into(&mut target.verdict.cause);
+            // The row has room for either the times or the advice.
+            (target.rtt_seconds, target.loss) = (None, None);
+        }
+    }
+    if answer.query.order == TopOrder::Loss {
+        sort_by_rank(&mut answer.targets.targets, |target| {
+            target.loss.map_or(1, |loss| (loss * -1e9) as i128)
+        });
+    }
+}
+
+/// Returns the loss that the sparkline shows, for a host whose row has times.
+fn loss_with_outages(target: &TargetSummary) -> Option<f64> {
+    target.rtt_seconds.or(target.loss)?;
+    let pings = &target.sparkline;
+    let lost = pings.iter().filter(|rtt| rtt.is_none()).count();
+    (!pings.is_empty()).then(|| lost as f64 / pings.len() as f64)
+}
