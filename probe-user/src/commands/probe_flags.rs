@@ -49,7 +49,12 @@ impl ProbeFlags {
         text: &'a str,
         takes_urls: bool,
     ) -> anyhow::Result<(ParsedAddress<'a>, Option<ProbeUrl<'a>>)> {
-        if let Some(url) = url::parse(text).filter(|_| takes_urls).transpose()? {
+        if let Some(url) = url::parse(text) {
+            ensure!(
+                takes_urls,
+                "this is a URL; use --http, or write only the host"
+            );
+            let url = url?;
             return Ok((url.address.clone(), Some(url)));
         }
         let address = address::parse(text)?;
