@@ -1,6 +1,7 @@
 //! `heartprobe run`.
 
 mod embedded;
+mod given_flags;
 mod hosts;
 mod list;
 #[cfg(test)]
@@ -52,11 +53,11 @@ use tokio::{
     task::JoinSet,
 };
 
-use self::hosts::HostArgs;
 pub use self::{
     embedded::{Embedding, MonitorThread},
     storage::StorageFolder,
 };
+use self::{given_flags::GivenFlags, hosts::HostArgs};
 use crate::features::{self, FeatureFlags};
 
 const DEFAULT_LISTEN: &str = "127.0.0.1:9862";
@@ -64,7 +65,7 @@ const DEFAULT_LISTEN: &str = "127.0.0.1:9862";
 /// Probe the given hosts or the configured fleet, and serve the page and metrics
 ///
 /// With HOST or --file, a terminal shows each host's round-trip time, jitter and loss, and a summary
-/// after q or Ctrl-C. Otherwise changes are logged.
+/// after q or Ctrl-C. Otherwise, or with --log.level or --log.format, changes are logged.
 ///
 /// As root, or with CAP_NET_ADMIN, CAP_BPF and CAP_PERFMON, replies are timed by eBPF, and otherwise by sockets.
 /// SIGHUP or POST /-/reload reloads the configuration; SIGTERM or SIGINT ends it. With HOST, it
@@ -77,6 +78,10 @@ const DEFAULT_LISTEN: &str = "127.0.0.1:9862";
   heartprobe run
   heartprobe run --config.file ./heartprobe.yml --web.listen-address 0.0.0.0:9862")]
 pub struct RunArgs {
+    // It must be first, because each field removes its flag from the matches.
+    #[command(flatten)]
+    given: GivenFlags,
+
     #[command(flatten)]
     hosts: HostArgs,
 
@@ -151,10 +156,11 @@ impl RunArgs {
             return self.run_with(None);
         }
         // The screen is a client of the API, and has no password or certificate.
-        let has_screen =
-            self.web_config.is_none() && terminal::is_available(self.hosts.reads_stdin());
+        let has_screen = self.web_config.is_none()
+            && !self.given.has_prefix::<Self>("log.")
+            && terminal::is_available(self.hosts.reads_stdin());
         if has_screen {
-            terminal::hold_warnings();
+            terminal::hold_log();
         }
         let _folder = self.write_config(has_screen)?;
         if !has_screen {
@@ -167,9 +173,14 @@ impl RunArgs {
         Ok(ExitCode::SUCCESS)
     }
 
+    /// Returns whether the verdicts may be scraped or stored. A terminal must not change those.
+    fn has_other_readers(&self) -> bool {
+        self.given.has_prefix::<Self>("web.") || self.given.has_prefix::<Self>("storage.")
+    }
+
     /// Writes the configuration of the given hosts into a folder, which must outlive the monitor.
     fn write_config(&mut self, has_screen: bool) -> anyhow::Result<StorageFolder> {
-        let text = self.hosts.config(has_screen)?;
+        let text = self.hosts.config(has_screen && !self.has_other_readers())?;
         let folder = StorageFolder::temporary()?;
         self.config = folder.path.join("heartprobe.yml");
         fs::write(&self.config, text)
@@ -197,6 +208,7 @@ impl RunArgs {
             tracing::warn!("cannot raise the limit of open files: {error}");
         }
         processes::adopt()?;
+        let prints_url = !self.hosts.is_empty() && embedding.is_none();
         let (mut stop, listener, features) = match embedding {
             Some(given) => (given.stop, Some(given.listener), given.features),
             None => (stop_signal()?, None, features::all()),
@@ -225,7 +237,7 @@ impl RunArgs {
             .external_url
             .clone()
             .unwrap_or(own_url(scheme, listener.local_addr()?));
-        if !self.hosts.is_empty() {
+        if prints_url {
             stdout::line(format_args!("The page is at {url}/ (Ctrl-C stops)"))?;
         }
         let zone = TimeZone::try_system().unwrap_or(TimeZone::UTC);

@@ -3,14 +3,17 @@
 use std::{fs, process::Command, time::Duration};
 
 use heartprobe_tests::{
+    behaviour::{silent, slow},
     daemon::{Daemon, State, folder, heartprobe, heartprobe_as_nobody},
     http,
     metrics::Scrape,
     net::{Net, WIRE},
+    peer::Host,
     process::{Process, eventually},
     require_root,
     server::Server,
 };
+use probe_common::siphash::Key;
 use rustix::process::Signal;
 
 use crate::views::top::{SIZES, Screen};
@@ -68,7 +71,7 @@ fn closing_the_terminal_ends_the_run() {
     require_root!();
     let net = Net::new();
     let screen = Screen::run(&net, "run 127.0.0.1", SIZES[0]);
-    screen.until("probing 1 target in 1 group\"");
+    screen.until_shown(&["1 up"]);
     let is_serving = || http::get(&net.monitor, Daemon::web(), "/metrics").is_ok();
     assert!(eventually(WITHIN, is_serving));
     drop(screen);
@@ -136,7 +139,7 @@ fn errors_name_the_argument() {
             "--tcp --config.file a.yml",
             "do not apply to a configuration",
         ),
-        ("-6 127.0.0.1", "remove it, or -6"),
+        ("-6 127.0.0.1", "remove the host, or omit -6"),
         ("-i 1ms 127.0.0.1", "10ms to 1h"),
         ("http://a:secret@127.0.0.1/", "heartprobe: \"127.0.0.1/\": "),
         ("./hosts", "looks like a file"),
@@ -162,7 +165,7 @@ fn network_shows_its_living_hosts_first_and_ends_with_a_summary() {
     require_root!();
     let net = Net::new();
     net.fleet.ip("route add local 198.18.64.200/31 dev lo");
-    let screen = Screen::run(&net, "run 198.18.64.0/24", SIZES[0]);
+    let screen = Screen::run(&net, "run -i 1s 198.18.64.0/24", SIZES[0]);
     screen.until_shown(&["2 up  252 dead", ".64.200", ".64.201", "rtt ms", "▁"]);
     net.fleet.ip("route add local 198.18.64.200 dev lo");
     net.fleet.ip("route del local 198.18.64.200/31 dev lo");
@@ -192,6 +195,11 @@ fn two_runs_share_a_machine_and_end_by_ctrl_c_and_sigterm() {
     let screens = [(); 2].map(|()| {
         let screen = Screen::run(&net, "run 198.19.0.1", SIZES[0]);
         screen.until_shown(&["1 up", "▁"]);
+        let output = screen.file("output");
+        assert!(
+            !output.contains("level=INFO") && !output.contains("The page is at"),
+            "{output}"
+        );
         screen
     });
     screens[0].press("\u{3}");
@@ -236,4 +244,65 @@ fn background_jobs_and_failed_starts_leave_the_terminal_alone() {
     screen.until("status=1");
     screen.until("cannot listen on");
     assert!(!screen.file("output").contains('\u{1b}'));
+}
+
+#[test]
+fn log_flags_keep_the_log_on_a_terminal() {
+    require_root!();
+    for flag in [
+        "--log.format json",
+        "--log.format logfmt",
+        "--log.level info",
+    ] {
+        let net = Net::new();
+        let screen = Screen::run(&net, &format!("run {flag} 127.0.0.1"), SIZES[0]);
+        screen.until("metrics on");
+        screen.signal(Signal::TERM);
+        screen.until("status=0");
+        assert!(!screen.file("output").contains('\u{1b}'));
+    }
+}
+
+#[test]
+fn distant_host_gets_advice_and_each_summary_covers_its_own_run() {
+    const HOST: &str = "198.19.0.1";
+    require_root!();
+    let (net, files) = (Net::new(), folder());
+    let key = Key::from_bytes([7; 16]);
+    fs::write(files.path().join("key"), "07".repeat(16)).unwrap();
+    let host = Host::with_key(&net.fleet, HOST, key);
+    let run = |interval| {
+        let files = files.path().display();
+        let line =
+            format!("run -i {interval} --key {files}/key --storage.path {files}/state {HOST}");
+        Screen::run(&net, &line, SIZES[0])
+    };
+    host.now(slow(Duration::from_millis(1_100)));
+    let (screen, advice) = (run("500ms"), "raise the timeout with -i");
+    screen.until_shown(&["1 dead", advice]);
+    let summary = screen.quit();
+    assert!(
+        summary.contains(advice) && summary.contains("over 500ms"),
+        "{summary}"
+    );
+
+    let screen = run("2s");
+    screen.until_shown(&["▁"]);
+    let summary = screen.quit();
+    let row = summary_row(&summary, HOST);
+    assert!(
+        row[2] == "0%" && row[3].parse::<f64>().unwrap() >= 1_100.0,
+        "{summary}"
+    );
+
+    host.now(silent());
+    let (before, screen) = (host.pings(), run("500ms"));
+    screen.until_shown(&["1 dead", "░░░"]);
+    let summary = screen.quit();
+    assert!(summary.contains("0 of 1 host replied"), "{summary}");
+    // Up to two pings were still in flight. The others that are not counted were retries.
+    let sent: u64 = summary_row(&summary, &format!("{HOST}:"))[0]
+        .parse()
+        .unwrap();
+    assert!(sent >= 3 && sent + 2 < host.pings() - before, "{summary}");
 }

@@ -22,13 +22,20 @@ use heartprobe_yaml::problem::Problems;
 use serde_json::{Value, json};
 
 use super::list;
-use crate::{commands::probe_flags::ProbeFlags, features};
+use crate::{
+    commands::{probe_flags::ProbeFlags, words::counted},
+    features,
+};
 
 /// No top-level domain has one of these names.
 const FILE_EXTENSIONS: [&str; 8] = ["cfg", "conf", "csv", "ini", "json", "txt", "yaml", "yml"];
 
-/// On a screen, up to this many hosts are pinged every second. More keep the usual interval.
-const MAX_FAST_HOSTS: u128 = 1_024;
+/// On a screen, up to this many hosts are pinged every second. More keep the usual interval,
+/// because each unused address on the link would cause an ARP broadcast a second.
+const MAX_FAST_HOSTS: u128 = 16;
+
+/// The longest timeout that every probe allows.
+const MAX_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// All hosts of a long list can have the same mistake.
 const MAX_ERRORS: usize = 10;
@@ -43,8 +50,8 @@ pub struct HostArgs {
     #[arg(short, long, value_name = "FILE", conflicts_with = "config")]
     file: Option<PathBuf>,
 
-    /// Time between two pings to a HOST, 10ms to 1h; below 1s it is also the timeout [default: 1s
-    /// for up to 1,024 hosts on a terminal, otherwise 5s]
+    /// Time between two pings to a HOST, 10ms to 1h; it is also the timeout, up to 4s [default: 5s,
+    /// or 1s for up to 16 hosts on a terminal; the timeout is then 1s]
     #[arg(short, long, value_name = "DURATION", conflicts_with = "config", value_parser = parse_interval)]
     interval: Option<Duration>,
 
@@ -84,11 +91,11 @@ impl HostArgs {
         Err(Errors(vec![error.to_owned()]))
     }
 
-    /// Returns the text of a valid configuration.
+    /// Returns the text of a valid configuration. `is_interactive`: only the screen shows the results.
     ///
     /// # Errors
     /// If an argument is invalid, or this process may not ping.
-    pub fn config(&self, has_screen: bool) -> anyhow::Result<String> {
+    pub fn config(&self, is_interactive: bool) -> anyhow::Result<String> {
         let listed = self
             .file
             .as_deref()
@@ -96,13 +103,23 @@ impl HostArgs {
             .transpose()?
             .unwrap_or_default();
         let groups = self.groups(&listed)?;
-        let text = self.render(&groups, has_screen)?;
+        let text = self.render(&groups, is_interactive)?;
         if self.probe() == "icmp"
             && !groups.hosts.is_empty()
             && let Err(error) = Socket::open_icmp(false, 0..=0, &SocketOptions::default())
             && error.kind() == io::ErrorKind::PermissionDenied
         {
             bail!("this process may not ping by ICMP; run it with sudo, {ICMP_NEEDS}");
+        }
+        // Overdue replies are not always seen: a connection is closed at its timeout.
+        if let Some(short) = self
+            .interval
+            .filter(|&interval| interval < Class::default().timeout)
+        {
+            let short = duration::show(short);
+            tracing::warn!(
+                "hosts that take over {short} to reply count as dead; raise -i for them"
+            );
         }
         Ok(text)
     }
@@ -118,21 +135,31 @@ impl HostArgs {
 
     fn groups<'a>(&'a self, listed: &'a [String]) -> Result<Groups<'a>, Errors> {
         let (mut groups, mut seen) = (Groups::default(), HashSet::new());
-        let hosts = self
-            .hosts
-            .iter()
-            .chain(listed)
-            .filter(|host| seen.insert(*host));
-        let errors = hosts.filter_map(|host| {
-            let error = self.add(host, &mut groups).err()?;
-            Some(format!("heartprobe: {}: {error}", quoted(host)))
+        let [mut errors, mut skipped] = [&self.hosts[..], listed].map(|hosts| {
+            let mut errors = Vec::new();
+            for host in hosts.iter().filter(|host| seen.insert(*host)) {
+                if let Err(error) = self.add(host, &mut groups) {
+                    errors.push(format!("{}: {error}", quoted(host)));
+                }
+            }
+            errors
         });
-        let errors: Vec<_> = errors.take(MAX_ERRORS).collect();
-        if errors.is_empty() {
-            Ok(groups)
-        } else {
-            Err(Errors(errors))
+        if groups.size == 0 {
+            errors.append(&mut skipped);
         }
+        if !errors.is_empty() {
+            let errors = errors.iter().take(MAX_ERRORS);
+            return Err(Errors(
+                errors.map(|error| format!("heartprobe: {error}")).collect(),
+            ));
+        }
+        if let Some(first) = skipped.first() {
+            tracing::warn!(
+                "ignored {} of the list, first {first}",
+                counted(skipped.len(), "host")
+            );
+        }
+        Ok(groups)
     }
 
     /// Adds a host. It catches the mistakes for which the configuration's advice would name keys.
@@ -155,7 +182,7 @@ impl HostArgs {
             let version = if ip.is_ipv4() { 6 } else { 4 };
             ensure!(
                 family.admits(ip),
-                "not an IPv{version} address; remove it, or -{version}"
+                "not an IPv{version} address; remove the host, or omit -{version}"
             );
         }
         groups.size = groups.size.saturating_add(count);
@@ -166,10 +193,11 @@ impl HostArgs {
         Ok(())
     }
 
-    fn defaults(&self, size: u128, has_screen: bool) -> Value {
+    fn defaults(&self, size: u128, is_interactive: bool) -> Value {
         let usual = Class::default();
-        let fast = (has_screen && size <= MAX_FAST_HOSTS).then_some(Duration::from_secs(1));
+        let fast = (is_interactive && size <= MAX_FAST_HOSTS).then_some(Duration::from_secs(1));
         let interval = self.interval.or(fast).unwrap_or(usual.interval);
+        let timeout = self.interval.unwrap_or(usual.timeout).min(MAX_TIMEOUT);
         let family = match self.flags.family() {
             Some(AddressFamily::Ipv4) => "ipv4",
             Some(_) => "ipv6",
@@ -177,16 +205,14 @@ impl HostArgs {
         };
         json!({
             "interval": duration::show(interval),
-            "timeout": duration::show(usual.timeout.min(interval)),
+            "timeout": duration::show(timeout),
             "late_after": duration::show(usual.late_after.min(interval)),
             "address_family": family,
-            // Retries would inflate the loss in the summary.
-            "retries": if has_screen { "off" } else { "on" },
         })
     }
 
     /// Writes and checks the configuration. Errors name the argument, as the user never sees the file.
-    fn render(&self, groups: &Groups<'_>, has_screen: bool) -> anyhow::Result<String> {
+    fn render(&self, groups: &Groups<'_>, is_interactive: bool) -> anyhow::Result<String> {
         // Each line has the host that it is from. The first is that of the key.
         let mut lines = vec![(String::new(), None)];
         if let Some(key) = &self.key {
@@ -194,7 +220,7 @@ impl HostArgs {
             lines[0].0 = format!("keys: {{current: {}}}", json!(key.to_string_lossy()));
         }
         lines.push((
-            format!("defaults: {}", self.defaults(groups.size, has_screen)),
+            format!("defaults: {}", self.defaults(groups.size, is_interactive)),
             None,
         ));
         lines.push(("groups:".to_owned(), None));
@@ -288,8 +314,11 @@ mod tests {
     use crate::commands::run::RunArgs;
 
     fn classes(arguments: &str, has_screen: bool) -> Vec<Class> {
-        let args = RunArgs::from_words(arguments.split(' ')).unwrap().hosts;
-        let text = args.render(&args.groups(&[]).unwrap(), has_screen).unwrap();
+        let run = RunArgs::from_words(arguments.split(' ')).unwrap();
+        let (args, is_interactive) = (&run.hosts, has_screen && !run.has_other_readers());
+        let text = args
+            .render(&args.groups(&[]).unwrap(), is_interactive)
+            .unwrap();
         let (root, sections) = (Path::new("/"), features::all().sections());
         let config =
             heartprobe_config::parse(text.as_bytes(), root, &sections, &mut Problems::new(root));
@@ -299,20 +328,33 @@ mod tests {
     #[test]
     fn only_few_hosts_on_a_screen_are_pinged_faster_by_default() {
         for (arguments, has_screen, expected) in [
-            ("10.0.0.0/22", true, [1_000, 1_000]),
-            ("10.0.0.0/21", true, [5_000, 1_000]),
+            ("10.0.0.0/28", true, [1_000, 1_000]),
+            ("10.0.0.0/24", true, [5_000, 1_000]),
             ("10.0.0.1", false, [5_000, 1_000]),
             ("-i 10ms 10.0.0.1", false, [10, 10]),
-            ("-i 1h 10.0.0.1", true, [3_600_000, 1_000]),
+            ("-i 1h 10.0.0.1", true, [3_600_000, 4_000]),
+            ("-i 2s a", true, [2_000, 2_000]),
+            (
+                "--web.listen-address 127.0.0.1:9862 a",
+                true,
+                [5_000, 1_000],
+            ),
+            ("--web.enable-lifecycle a", true, [5_000, 1_000]),
+            ("--storage.path state a", true, [5_000, 1_000]),
+            ("--storage.latency.size 1GB a", true, [5_000, 1_000]),
         ] {
             let class = &classes(arguments, has_screen)[0];
             let times = [class.interval, class.timeout].map(|time| time.as_millis());
-            assert_eq!(
-                (times, class.retries),
-                (expected, !has_screen),
-                "{arguments}"
-            );
+            assert_eq!((times, class.retries), (expected, true), "{arguments}");
         }
+    }
+
+    #[test]
+    fn unsuitable_hosts_of_a_list_are_skipped_unless_none_is_left() {
+        let args = RunArgs::from_words(["-4", "-f", "-"]).unwrap().hosts;
+        let listed = ["::1", "a:22", "b"].map(str::to_owned);
+        assert_eq!(args.groups(&listed).unwrap().hosts, ["b"]);
+        assert!(args.groups(&listed[..2]).is_err());
     }
 
     #[test]

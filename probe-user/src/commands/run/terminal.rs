@@ -47,10 +47,12 @@ pub fn is_available(reads_stdin: bool) -> bool {
         && env::var_os("TERM").is_none_or(|name| name != "dumb")
 }
 
-/// Keeps warnings for the screen and for the end, unless the log is redirected.
-pub fn hold_warnings() {
+/// Keeps warnings for the screen and for the end, and discards the rest of the log, unless it is
+/// redirected. Call it before the monitor starts, or a line can land on the screen.
+pub fn hold_log() {
     if io::stderr().is_terminal() {
         log::hold_warnings(|module| !STATE_LOGS.iter().any(|name| module.starts_with(name)));
+        log::mute();
     }
 }
 
