@@ -267,18 +267,16 @@ impl MassFailures {
 
     /// Adds the best suspect for the unexplained hosts, until no further part has failed.
     fn search(&mut self, now: Moment) {
-        let (mut ranking, mut checked) = (Ranking::default(), Vec::new());
+        let mut ranking = Ranking::default();
         loop {
-            for part in self.parts.take_candidates() {
+            for part in self.parts.take_candidates(now) {
                 ranking.set(part, self.parts.unexplained(part, now));
-                checked.push(part);
             }
             let Some(best) = ranking.best(self.parts.unexplained_stopped(now)) else {
                 break;
             };
             self.add_suspect(best, now);
         }
-        self.parts.keep_candidates(checked);
     }
 
     fn add_suspect(&mut self, part: SharedPart, since: Moment) {

@@ -125,14 +125,6 @@ impl CountsByPolicy {
         }
         total
     }
-
-    /// Returns whether these hosts could count as failed at any time.
-    pub fn may_fail(&self) -> bool {
-        // The first test is the cheap one: a large part has many steps.
-        let mut bound = self.total(Moment(u64::MAX));
-        bound.stopped = bound.silent;
-        bound.have_failed(1) && self.total(Moment(0)).have_failed(1)
-    }
 }
 
 /// The hosts that share a part.

@@ -23,12 +23,15 @@ struct Sums {
     parts: HashMap<SharedPart, Part>,
     unexplained: CountsByPolicy,
     suspected: HashSet<SharedPart>,
-    /// The parts that the next search must check. No other part can have failed.
+    /// The parts whose unexplained hosts have changed since their last check.
     candidates: BTreeSet<SharedPart>,
+    /// The parts by the time of their last check.
+    checked: BTreeSet<(Moment, SharedPart)>,
 }
 
 #[derive(Debug, Default)]
 struct Part {
+    checked: Moment,
     locations: HashSet<Location>,
     all: CountsByPolicy,
     unexplained: CountsByPolicy,
@@ -118,8 +121,10 @@ impl Parts {
         for part in location.parts() {
             let locations = &mut self.sums.parts.entry(part).or_default().locations;
             locations.remove(location);
-            if locations.is_empty() {
-                self.sums.parts.remove(&part);
+            if locations.is_empty()
+                && let Some(gone) = self.sums.parts.remove(&part)
+            {
+                self.sums.checked.remove(&(gone.checked, part));
             }
         }
     }
@@ -148,23 +153,20 @@ impl Parts {
             .collect()
     }
 
-    /// Takes the parts that may have failed since the last call.
-    pub fn take_candidates(&mut self) -> BTreeSet<SharedPart> {
-        std::mem::take(&mut self.sums.candidates)
-    }
-
-    /// Puts back the `checked` parts that only the window keeps from failing. The next search can
-    /// have an earlier time, because the verdicts of several probers are not in order.
-    pub fn keep_candidates(&mut self, checked: Vec<SharedPart>) {
-        let Sums {
-            parts, candidates, ..
-        } = &mut self.sums;
-        let may_fail = |part: &_| {
-            parts
-                .get(part)
-                .is_some_and(|own| own.unexplained.may_fail())
-        };
-        candidates.extend(checked.into_iter().filter(may_fail));
+    /// Takes the parts that must be checked at `now`. An unchanged part can fail only at an earlier
+    /// time than that of its last check. The verdicts of several probers are not in order.
+    pub fn take_candidates(&mut self, now: Moment) -> BTreeSet<SharedPart> {
+        let mut candidates = std::mem::take(&mut self.sums.candidates);
+        let checked = &mut self.sums.checked;
+        let later = checked.iter().rev().take_while(|&&(at, _)| at > now);
+        candidates.extend(later.map(|&(_, part)| part));
+        for &part in &candidates {
+            if let Some(own) = self.sums.parts.get_mut(&part) {
+                checked.remove(&(std::mem::replace(&mut own.checked, now), part));
+                checked.insert((now, part));
+            }
+        }
+        candidates
     }
 
     /// Counts all hosts of a part, for a failure that was noticed at `since`.

@@ -120,15 +120,25 @@ proptest! {
             // The time also goes back.
             let now = Moment(turn * 2 * SECOND + jitter);
             if turn == 0 || kind == 0 {
+                for host in hosts.iter_mut().skip(first).take(length / 4) {
+                    host.at = to;
+                }
                 let all = (0..).map(TargetIndex).zip(&hosts);
                 failures.recount(all.map(|(index, host)| (index, host.at, host.reach)));
             }
-            let length = if kind == 1 { length / 4 } else { length };
+            let length = if kind <= 2 { length / 4 } else { length };
             for (index, host) in (0..).map(TargetIndex).zip(&mut hosts).skip(first).take(length) {
                 let reach = if kind < 5 { Reach::Answers } else { Reach::Silent };
                 if kind == 1 {
                     failures.relocate(index, [Some(host.at), Some(to)], host.reach);
                     host.at = to;
+                } else if kind == 2 {
+                    // A new host takes its number, and may never answer.
+                    let reach = if has_died { Reach::Silent } else { Reach::Answers };
+                    failures.relocate(index, [Some(host.at), None], host.reach);
+                    failures.relocate(index, [None, Some(to)], Reach::New);
+                    failures.change(index, to, [Reach::New, reach], now);
+                    *host = Host { at: to, reach, stopped: None };
                 } else if reach != host.reach {
                     failures.change(index, host.at, [host.reach, reach], now);
                     host.reach = reach;
@@ -176,4 +186,28 @@ fn work_per_group(groups: u32) -> u64 {
 #[test]
 fn work_is_proportional_to_the_groups() {
     assert!(work_per_group(65_536) <= work_per_group(256) + 1);
+}
+
+#[test]
+fn groups_that_died_long_ago_are_not_checked_again() {
+    let mut failures = MassFailures::default();
+    for host in 0..10_000 {
+        for change in [
+            [Reach::New, Reach::Answers],
+            [Reach::Answers, Reach::Silent],
+        ] {
+            failures.change(
+                TargetIndex(host),
+                location(2, host / 10, 0),
+                change,
+                Moment(0),
+            );
+        }
+    }
+    failures.update(true, Moment(60 * SECOND));
+    let before = WORK.get();
+    for second in [62, 61, 63] {
+        failures.update(true, Moment(second * SECOND));
+    }
+    assert!(WORK.get() - before < 10);
 }
