@@ -154,7 +154,9 @@ impl Publisher {
                 }
                 Ok(PublisherMessage::PathEnd(target, end)) => self.add_path_end(&target, end),
                 Err(mpsc::RecvTimeoutError::Timeout) => self.update_shared(clock::monotonic()),
-                Ok(PublisherMessage::End) | Err(mpsc::RecvTimeoutError::Disconnected) => return,
+                Ok(PublisherMessage::End) | Err(mpsc::RecvTimeoutError::Disconnected) => {
+                    return self.suspects.flush(&self.live, &self.fleet);
+                }
             }
             let now = clock::monotonic();
             self.suspects.publish(&self.live, &self.fleet, now);

@@ -18,8 +18,8 @@ use heartprobe_verdicts::{
 };
 use probe_common::index::{InterfaceIndex, TargetIndex};
 
-/// Failures that span more groups than this are published only once in [`PUBLISH_INTERVAL`].
-/// Listing them after each batch of verdicts would delay the next batch.
+/// Suspects that span more groups than this, silent or not, are published only once in
+/// [`PUBLISH_INTERVAL`]. Listing them after each batch of verdicts would delay the next batch.
 const MANY_GROUPS: usize = 100;
 const PUBLISH_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -181,6 +181,11 @@ impl Suspects {
         self.sentences.clear();
         self.is_unpublished = true;
         self.publish(live, fleet, clock::monotonic());
+    }
+
+    /// Publishes at once, so that the last save has the failures of all held verdicts.
+    pub(super) fn flush(&mut self, live: &Live, fleet: &Fleet) {
+        self.publish(live, fleet, self.next_publication);
     }
 
     /// Shows and logs the result of the last search, if that is due at `now`.

@@ -311,8 +311,7 @@ fn mass_failure_is_shown_once_its_first_host_is_dead() {
     assert!(failures(&publisher).is_empty());
 }
 
-#[test]
-fn failures_of_many_groups_are_not_listed_anew_for_each_verdict() {
+fn publisher_with_200_dead_groups() -> Publisher {
     let mut fleet = Fleet::clone(&fleet((0..2_000).map(|host| Some(host.to_string()))));
     fleet.groups = (0..200)
         .map(|group| Group::named(&group.to_string()))
@@ -330,6 +329,27 @@ fn failures_of_many_groups_are_not_listed_anew_for_each_verdict() {
     publisher.publish(vec![Report::Fleet(Arc::new(fleet))]);
     publisher.publish(opinions(0..2_000, State::Up, 1));
     publisher.publish(opinions(0..2_000, State::Dead, 2));
+    publisher
+}
+
+#[test]
+fn end_of_many_failures_is_published_without_a_further_verdict() {
+    let mut publisher = publisher_with_200_dead_groups();
+    publisher.publish(opinions(0..2_000, State::Up, 3));
+    let (live, (sender, messages)) = (publisher.live.clone(), mpsc::channel());
+    let thread = std::thread::spawn(move || publisher.run(&messages));
+    let has_ended = (0..3_000).any(|_| {
+        std::thread::sleep(Duration::from_millis(20));
+        live.published.mass_failures.load().is_empty()
+    });
+    drop(sender);
+    thread.join().unwrap();
+    assert!(has_ended);
+}
+
+#[test]
+fn many_failures_are_published_after_a_pause_and_at_the_end() {
+    let mut publisher = publisher_with_200_dead_groups();
     let start = clock::monotonic();
     let shown_after = |own: &mut Publisher, hours| {
         own.suspects
@@ -341,7 +361,9 @@ fn failures_of_many_groups_are_not_listed_anew_for_each_verdict() {
     assert_eq!(shown_after(&mut publisher, 1), 199);
     publisher.publish(opinions(10..2_000, State::Up, 4));
     assert_eq!(shown_after(&mut publisher, 1), 199);
-    assert_eq!(shown_after(&mut publisher, 2), 0);
+    let (live, (_, closed)) = (publisher.live.clone(), mpsc::channel());
+    publisher.run(&closed);
+    assert!(live.published.mass_failures.load().is_empty());
 }
 
 #[test]
