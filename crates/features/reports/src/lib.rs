@@ -77,7 +77,7 @@ async fn get_report(
     let (time, format, limit, group) = (
         period.time.clone(),
         query.format,
-        query.limit,
+        query.row_limit(),
         query.group.clone(),
     );
     let (label, by) = (query.label.clone(), query.by.clone());
@@ -107,12 +107,12 @@ async fn get_report(
             format!("there is no such group as {group:?}"),
         )),
         (_, AnswerFormat::Json) => {
-            report.targets = targets.take(limit.unwrap_or_default().0).collect();
+            report.targets = targets.take(limit).collect();
             Ok(answer(&report))
         }
         (_, AnswerFormat::Csv) => {
             let missing = report.missing.take();
-            let targets = targets.take(limit.map_or(usize::MAX, |limit| limit.0));
+            let targets = targets.take(limit);
             let rows = report.csv_rows().chain(targets.map(rows::target_row));
             let parts = stream::iter(rows).chunks(CSV_PART);
             Ok(csv::stream(

@@ -34,7 +34,7 @@ pub(super) struct ReportQuery {
     /// The availability that is aimed at, in percent.
     pub objective: Option<f64>,
     /// At most this many targets; as CSV usually all.
-    pub limit: Option<PageSize>,
+    limit: Option<PageSize>,
     /// As JSON or CSV.
     #[serde(default)]
     pub format: AnswerFormat,
@@ -51,6 +51,14 @@ pub(super) struct Period {
 }
 
 impl ReportQuery {
+    /// Returns how many targets are listed at most.
+    pub fn row_limit(&self) -> usize {
+        match (self.limit, self.format) {
+            (None, AnswerFormat::Csv) => usize::MAX,
+            (limit, _) => limit.unwrap_or_default().0,
+        }
+    }
+
     /// Returns a function that says whether the report depends on a label.
     pub fn label_filter(&self) -> impl Fn(&str) -> bool + use<> {
         let (by, selector) = (self.by.clone(), self.label.clone());

@@ -169,7 +169,10 @@ pub(super) fn make(
     let snapshot = live.snapshot();
     let history =
         FleetHistory::read_with_labels(folder, &snapshot, &period.time, now, query.label_filter())?;
-    let mut sums = Sums::default();
+    let mut sums = Sums {
+        targets: TargetSums::new(query.row_limit()),
+        ..Sums::default()
+    };
     for cohort in history.cohorts(&snapshot) {
         sums.select(cohort, query, history.numbers());
     }

@@ -17,10 +17,27 @@ pub(super) struct TargetSums {
     cohorts: Vec<(Availability, bool)>,
     /// The number of each target, and the index of its cohort.
     targets: Vec<(u32, u32)>,
+    /// How many rows will be taken.
+    limit: usize,
+    /// The highest number among the targets that filled the limit.
+    highest: u32,
 }
 
 impl TargetSums {
+    pub fn new(limit: usize) -> Self {
+        Self {
+            limit,
+            ..Self::default()
+        }
+    }
+
     pub fn add(&mut self, targets: Vec<u32>, each: Availability, is_current: bool) {
+        if self.targets.len() < self.limit {
+            self.highest = targets.iter().copied().fold(self.highest, u32::max);
+        } else if each.down == 0 && targets.iter().all(|&number| number > self.highest) {
+            // Enough rows come before these.
+            return;
+        }
         let cohort = self.cohorts.len() as u32;
         self.cohorts.push((each, is_current));
         self.targets
@@ -47,6 +64,7 @@ impl TargetSums {
         let Self {
             cohorts,
             mut targets,
+            ..
         } = self;
         let mut causes = HashMap::new();
         for cause in cohorts.iter().filter_map(|(sum, _)| sum.cause) {
@@ -68,5 +86,26 @@ impl TargetSums {
                 },
             }
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn targets_that_cannot_be_among_the_rows_are_not_kept() {
+        let mut sums = TargetSums::new(2);
+        for (number, down) in [(3, 0), (5, 0), (6, 0), (7, 1), (4, 0)] {
+            sums.add(
+                vec![number],
+                Availability {
+                    down,
+                    ..Availability::default()
+                },
+                true,
+            );
+        }
+        assert_eq!(sums.targets, [(3, 0), (5, 1), (7, 2), (4, 3)]);
     }
 }
