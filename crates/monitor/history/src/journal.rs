@@ -56,7 +56,7 @@ pub(super) enum JournalEntry {
     },
 }
 
-/// What the journal lacks.
+/// The state of a journal that was read: how far back it reaches, and its damage.
 #[derive(Debug, Default)]
 pub(super) struct Journal {
     /// The journal is complete from this time on. Older spans were dropped to save space.

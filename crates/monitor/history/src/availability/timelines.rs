@@ -67,7 +67,7 @@ impl Timelines {
 fn unpack(packed: &HashMap<u32, Box<[u8]>>, number: u32) -> StateTimeline {
     let timeline = packed
         .get(&number)
-        .and_then(|bytes| postcard::from_bytes(bytes).ok());
+        .map(|bytes| postcard::from_bytes(bytes).expect("this process has packed it"));
     timeline.unwrap_or_default()
 }
 
