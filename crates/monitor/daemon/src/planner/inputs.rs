@@ -3,7 +3,10 @@
 //! Each target has an `Origin`, so the targets of the configuration are taken from the current
 //! fleet, and no second copy of them is kept.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use anyhow::Context as _;
 use heartprobe_config::{Config, Listing, TargetSource, add_listed, patch_listed};
@@ -211,7 +214,8 @@ fn listings(listed: &Listed) -> impl Iterator<Item = &Arc<Listing>> {
 /// Returns `refusal` as the problem of each list in `new` that differs from the lists that are `used` instead.
 fn refused(refusal: &anyhow::Error, new: &Listed, used: &Listed) -> ListProblems {
     let what = format!("targets of files stay as they were: {refusal:#}");
-    let is_used = |listing| listings(used).any(|used| Arc::ptr_eq(used, listing));
+    let used: BTreeSet<_> = listings(used).map(Arc::as_ptr).collect();
+    let is_used = |listing| used.contains(&Arc::as_ptr(listing));
     let refused = new.lists.iter().filter(|(_, listing)| !is_used(listing));
     refused.map(|list| (id(list), what.clone())).collect()
 }
@@ -228,10 +232,8 @@ fn still_configured(config: &Config, listed: &Listed) -> Listed {
         let source = *sources.get(&source.id())?;
         Some((source.clone(), listing.clone()))
     };
-    let is_configured = |list: &&UnreadList| {
-        let mut sources = config.sources.iter();
-        sources.any(|source| *source.group() == *list.group)
-    };
+    let groups: BTreeSet<_> = config.sources.iter().map(|source| source.group()).collect();
+    let is_configured = |list: &&UnreadList| groups.contains(&*list.group);
     Listed {
         lists: listed.lists.iter().filter_map(find).collect(),
         unread: listed

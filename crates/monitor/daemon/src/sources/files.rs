@@ -194,6 +194,8 @@ impl Files {
         // In reverse, so that the first of two equal sources counts.
         let followed = self.sources.iter().rev();
         let followed: BTreeMap<_, _> = followed.map(|own| (own.wanted_id(), own.id)).collect();
+        let groups = LazyCell::new(|| group_progress(current));
+        let at_start = current.groups.is_empty().then_some(ReadProgress::Loading);
         let earlier = LazyCell::new(|| EarlierLists::new(before, wanted));
         for source in wanted {
             let state = followed.get(&source.id()).and_then(|id| states.get(id));
@@ -206,7 +208,11 @@ impl Files {
                         listings.push(listing.clone());
                     }
                 }
-                unread.extend(unread_list(source, state.progress, current));
+                unread.extend(unread_list(
+                    source,
+                    state.progress,
+                    groups.get(source.group()).copied().or(at_start),
+                ));
             }
             lists.extend(
                 listings
@@ -219,19 +225,31 @@ impl Files {
     }
 }
 
+/// Returns how far the lists of each group of a fleet were read.
+fn group_progress(fleet: &Fleet) -> BTreeMap<&str, ReadProgress> {
+    let groups = fleet.groups.iter().filter(|group| !group.gone);
+    let mut groups: BTreeMap<_, _> = groups
+        .map(|group| (&*group.name, ReadProgress::Complete))
+        .collect();
+    for (is_loading, progress) in [(false, ReadProgress::Failed), (true, ReadProgress::Loading)] {
+        let lists = fleet
+            .unread
+            .iter()
+            .filter(|list| list.is_loading == is_loading);
+        groups.extend(lists.map(|list| (&*list.group, progress)));
+    }
+    groups
+}
+
 /// Describes an incomplete source, unless a reload has added it to a complete group: that group has lost no target.
 fn unread_list(
     source: &TargetSource,
     progress: ReadProgress,
-    current: &Fleet,
+    of_group: Option<ReadProgress>,
 ) -> Option<UnreadList> {
-    let group = source.group();
-    let mut groups = current.groups.iter();
-    let is_known = groups.any(|known| !known.gone && *known.name == *group);
-    let earlier = current.unread.iter().filter(|list| *list.group == *group);
-    let is_starting = current.groups.is_empty() || earlier.clone().any(|list| list.is_loading);
-    (!is_known || earlier.count() > 0).then(|| UnreadList {
-        group: group.into(),
+    let is_starting = of_group == Some(ReadProgress::Loading);
+    (of_group != Some(ReadProgress::Complete)).then(|| UnreadList {
+        group: source.group().into(),
         source: source.lists.to_string(),
         is_loading: is_starting && progress == ReadProgress::Loading,
     })
