@@ -31,10 +31,10 @@ use crate::{
 /// How many different pings are sent in turn.
 const TARGETS: u32 = 4096;
 
-/// The monitor's schedule has slots of this length. Up to [`TICK`] slots are due together, while
-/// they have no more than that many pings.
+/// The monitor's schedule joins slots into a tick, up to these limits.
 const SLOT: Duration = Duration::from_millis(1);
-const TICK: f64 = 32.0;
+const TICK_PINGS: f64 = 32.0;
+const TICK_SLOTS: f64 = 32.0;
 
 /// The CPU time that a loop over an AF_XDP socket takes for a ping and its reply, s.
 #[derive(Clone, Copy)]
@@ -83,7 +83,7 @@ pub fn cpu_per_ping(fleet: &Fleet, window: Duration, rate: f64) -> BareCost {
             .sum()
     };
     let busy = measure(window, || send(TARGETS as usize));
-    let tick = SLOT * (TICK / rate / SLOT.as_secs_f64()).clamp(1.0, TICK) as u32;
+    let tick = SLOT * (TICK_PINGS / rate / SLOT.as_secs_f64()).clamp(1.0, TICK_SLOTS) as u32;
     let (pings, mut due) = ((rate * tick.as_secs_f64()).ceil() as usize, Instant::now());
     let paced = measure(window, || {
         due += tick;

@@ -45,6 +45,7 @@ struct Plan {
     interval: Duration,
     /// Whether faults are made, in place of measuring what things cost.
     reliability: bool,
+    is_quick: bool,
 }
 
 const USAGE: &str = "usage: bench [--quick] [--targets N[,N…]] [--only PART[,PART…]] [--rounds N] [--plot FILE.svg]
@@ -67,6 +68,7 @@ impl Plan {
             scrapes: 3,
             interval: Duration::from_secs(1),
             reliability: false,
+            is_quick: false,
         };
         let mut most = fleet::MOST;
         while let Some(argument) = arguments.next() {
@@ -74,6 +76,7 @@ impl Plan {
                 "--quick" => {
                     plan.window = Duration::from_secs(3);
                     plan.scrapes = 1;
+                    plan.is_quick = true;
                     most = 100_000;
                 }
                 "--targets" => {

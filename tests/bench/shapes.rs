@@ -22,10 +22,10 @@ const HOSTS: u32 = 100_000;
 const LIMIT: &str = "limit";
 const LASTING: &str = "lasting";
 
-/// The promised 16 s, and the time to notice the last verdict.
-const VERDICT_TIME: f64 = 16.5;
+/// The time to notice the last verdict, s.
+const POLLING: f64 = 0.5;
 
-/// Tenfold, and the noise of a cost that is proportional to its input.
+/// Tenfold, plus 10 % for noise.
 const MAX_GROWTH: f64 = 11.0;
 
 struct Dimension {
@@ -38,7 +38,7 @@ struct Dimension {
     aim: Option<fn(&[Costs; 2]) -> Aim>,
 }
 
-const DIMENSIONS: [Dimension; 8] = [
+const DIMENSIONS: [Dimension; 9] = [
     Dimension {
         name: "groups",
         high: |hosts| hosts / 20,
@@ -47,7 +47,18 @@ const DIMENSIONS: [Dimension; 8] = [
             is_listed: false,
             ..plain
         },
-        aim: Some(|[_, high]| verdict_aim(high)),
+        aim: None,
+    },
+    Dimension {
+        name: "held-groups",
+        high: |hosts| hosts / 20,
+        shape: |plain, groups| Shape {
+            groups,
+            is_listed: false,
+            is_held: true,
+            ..plain
+        },
+        aim: None,
     },
     Dimension {
         name: "lists",
@@ -60,6 +71,7 @@ const DIMENSIONS: [Dimension; 8] = [
         high: |hosts| hosts / 20,
         shape: |plain, racks| Shape {
             racks,
+            groups: racks.div_ceil(10),
             has_parents: true,
             ..plain
         },
@@ -146,7 +158,7 @@ const FIGURES: [Figure; 10] = [
     ),
     (
         "CPU afterwards, without the probers",
-        |own| own.calm.outside_probers(),
+        |own| own.calm.total,
         percent,
         0.005,
     ),
@@ -184,7 +196,11 @@ pub fn run(plan: &Plan) {
     let has = |name: &str| plan.shapes.is_empty() || plan.shapes.iter().any(|own| own == name);
     thread::scope(|scope| {
         // These monitors mostly wait, so they run beside the others.
-        let lasting = has(LASTING).then(|| scope.spawn(|| lasting::measure(hosts / 2)));
+        let lasting = (has(LASTING) && !plan.is_quick).then(|| {
+            let lasting = scope.spawn(|| lasting::measure(hosts / 2));
+            thread::sleep(lasting::UNTIL_CALM);
+            lasting
+        });
         for dimension in DIMENSIONS.iter().filter(|own| has(own.name)) {
             compare(dimension, hosts);
         }
@@ -230,6 +246,7 @@ fn compare(dimension: &Dimension, hosts: u32) {
         MAX_GROWTH,
         digits,
     )]);
+    aims.0.push(verdict_aim(shapes[1], &costs[1]));
     aims.0.extend(dimension.aim.map(|aim| aim(&costs)));
     println!("{}\n\n{table}\n\n{aims}", shapes[0]);
 }
@@ -251,14 +268,20 @@ fn measure_limit(groups: u32) {
         }
     }
     table.add_row(["busiest other thread afterwards", &costs.calm.busiest()]);
-    println!("{shape}\n\n{table}\n\n{}", Aims(vec![verdict_aim(&costs)]));
+    println!(
+        "{shape}\n\n{table}\n\n{}",
+        Aims(vec![verdict_aim(shape, &costs)])
+    );
 }
 
-fn verdict_aim(costs: &Costs) -> Aim {
+fn verdict_aim(shape: Shape, costs: &Costs) -> Aim {
+    // Behind a dead parent, a host is `unknown` after two further pings.
+    let pings = if shape.has_parents { 5.0 } else { 3.0 };
+    let promised = pings * shape.interval().as_secs_f64() + 1.0;
     at_most(
-        "time until all are seen dead",
+        "time until all verdicts are seen",
         costs.verdicts,
-        VERDICT_TIME,
+        promised + POLLING,
         time,
     )
 }

@@ -3,7 +3,7 @@
 use std::{array, thread, time::Duration};
 
 use super::{
-    outage::{ThreadLoad, during_outage},
+    outage::{ThreadLoad, during_outage, until_judged},
     shape::Shape,
 };
 use crate::{
@@ -14,12 +14,14 @@ use crate::{
 
 const MINUTES: usize = 7;
 
+/// By then the monitors have started, and the hosts are dead.
+pub const UNTIL_CALM: Duration = Duration::from_secs(30);
+
 /// Compares ten groups with groups of twenty hosts, side by side. Returns the tables.
 pub fn measure(hosts: u32) -> String {
     progress("a lasting outage", hosts);
     let half_dead = Shape {
         dying: hosts / 2,
-
         is_listed: false,
         ..Shape::plain(hosts)
     };
@@ -40,9 +42,11 @@ pub fn measure(hosts: u32) -> String {
     for (minute, (few, many)) in (1..).zip(few.into_iter().zip(many)) {
         table.add_row([format!("minute {minute}"), percent(few), percent(many)]);
     }
-    let growth = many[MINUTES - 1] / few[MINUTES - 1];
+    let growth = (5..MINUTES)
+        .map(|minute| many[minute] / few[minute])
+        .fold(f64::NAN, f64::max);
     let aim = at_most(
-        "CPU in the last minute, relative to ten groups",
+        "CPU after five minutes, relative to ten groups",
         growth,
         1.5,
         digits,
@@ -52,6 +56,9 @@ pub fn measure(hosts: u32) -> String {
 
 fn by_minute(shape: Shape) -> [f64; MINUTES] {
     during_outage(shape, |daemon, _| {
-        array::from_fn(|_| ThreadLoad::over(Duration::from_mins(1), daemon).of("incidents"))
+        let loads =
+            array::from_fn(|_| ThreadLoad::over(Duration::from_mins(1), daemon).of("incidents"));
+        until_judged(daemon, "critical", &shape.verdicts()).expect("the hosts are dead");
+        loads
     })
 }

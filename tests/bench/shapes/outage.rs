@@ -54,7 +54,7 @@ impl Costs {
             let (killed, before) = (Instant::now(), used());
             // Requests cost CPU time, so polling begins only shortly before the last verdict.
             thread::sleep(3 * shape.interval());
-            let judged = until_judged(daemon, "critical", &["dead", "unknown"], shape.dying);
+            let judged = until_judged(daemon, "critical", &shape.verdicts());
             thread::sleep(SETTLE);
             let after = used();
             let calm = ThreadLoad::over(CALM, daemon);
@@ -77,31 +77,37 @@ impl Costs {
     }
 }
 
-/// The cores that each thread but the probers has used, by its name.
-pub struct ThreadLoad(BTreeMap<String, f64>);
+/// The cores that were used outside the probers.
+pub struct ThreadLoad {
+    /// Includes the threads that have ended.
+    pub total: f64,
+    by_name: BTreeMap<String, f64>,
+}
 
 impl ThreadLoad {
     pub fn over(window: Duration, daemon: &Daemon<'_>) -> Self {
-        let before = threads(daemon);
+        let (before, total) = (threads(daemon), cpu_outside_probers(daemon));
         thread::sleep(window);
         let mut after = threads(daemon);
         after.remove("prober");
         for (name, used) in &mut after {
             *used = (*used - before.get(name).unwrap_or(&0.0)).max(0.0) / window.as_secs_f64();
         }
-        Self(after)
+        Self {
+            total: (cpu_outside_probers(daemon) - total) / window.as_secs_f64(),
+            by_name: after,
+        }
     }
 
     pub fn of(&self, thread: &str) -> f64 {
-        self.0.get(thread).copied().unwrap_or(f64::NAN)
-    }
-
-    pub fn outside_probers(&self) -> f64 {
-        self.0.values().sum()
+        self.by_name.get(thread).copied().unwrap_or(f64::NAN)
     }
 
     pub fn busiest(&self) -> String {
-        let busiest = self.0.iter().max_by(|one, other| one.1.total_cmp(other.1));
+        let busiest = self
+            .by_name
+            .iter()
+            .max_by(|one, other| one.1.total_cmp(other.1));
         busiest.map_or_else(String::new, |(name, &cores)| {
             format!("{name}, {}", percent(cores))
         })
@@ -122,32 +128,35 @@ pub fn during_outage<T>(shape: Shape, measure: impl FnOnce(&Daemon<'_>, &Path) -
     let daemon = Daemon::run(&fleet.net.monitor, &shape.config(lists.path()));
     let first_alive = Arc::new(AtomicU32::new(0));
     let _beats = (shape.services > 0).then(|| beats::start(&fleet.net, shape, first_alive.clone()));
-    let up = until_judged(&daemon, "pending", &["up"], shape.hosts);
+    let up = until_judged(&daemon, "pending", &[("up", shape.hosts)]);
     assert!(up.is_some(), "not all hosts are up\n{}", daemon.log());
     hosts.kill_first_site(&fleet.net);
     first_alive.store(shape.dying, Relaxed);
     measure(&daemon, lists.path())
 }
 
-/// Returns when no host was in a `passing` state any more, and enough were in the final `states`.
-fn until_judged(
+/// Returns when no host was in a `transient` state any more, and enough were in the final `states`.
+pub fn until_judged(
     daemon: &Daemon<'_>,
-    passing: &str,
-    states: &[&str],
-    hosts: u32,
+    transient: &str,
+    states: &[(&str, u32)],
 ) -> Option<Instant> {
     poll(|| {
         // A summary of many groups is too slow to poll.
-        let page = daemon.json(&format!("targets?state={passing}&limit=1"));
+        let page = daemon.json(&format!("targets?state={transient}&limit=1"));
         let now = page["targets"][0].is_null().then(Instant::now)?;
         let summary = daemon.json("summary");
         let groups = summary["groups"].as_array()?.iter();
-        let counts = groups.flat_map(|group| {
-            states
-                .iter()
-                .filter_map(|state| group["targets"][state].as_u64())
-        });
-        (counts.sum::<u64>() >= hosts.into()).then_some(now)
+        let count = |state: &str| -> u64 {
+            groups
+                .clone()
+                .filter_map(|group| group["targets"][state].as_u64())
+                .sum()
+        };
+        states
+            .iter()
+            .all(|&(state, hosts)| count(state) >= u64::from(hosts))
+            .then_some(now)
     })
 }
 
@@ -162,7 +171,7 @@ fn replace_hosts(daemon: &Daemon<'_>, shape: Shape, lists: &Path) -> bool {
             shape.address(shape.dying, replaced)
         );
         poll(|| answers(daemon, &path).then_some(()))
-            .and_then(|()| until_judged(daemon, "pending", &["up"], survivors))
+            .and_then(|()| until_judged(daemon, "pending", &[("up", survivors)]))
             .is_some()
     })
 }

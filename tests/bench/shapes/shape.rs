@@ -15,6 +15,8 @@ pub struct Shape {
     pub groups: u32,
     /// Whether each group has a list for discovery. Only lists have racks.
     pub is_listed: bool,
+    /// Whether it has `mass_failure: hold`.
+    pub is_held: bool,
     pub racks: u32,
     /// Whether the first host of each rack is the parent of the others.
     pub has_parents: bool,
@@ -61,6 +63,28 @@ impl Shape {
         Duration::from_millis(if self.replacements > 0 { 500 } else { 5_000 })
     }
 
+    /// Returns how many hosts are in each state when the outage is judged.
+    pub fn verdicts(self) -> [(&'static str, u32); 2] {
+        let dead = if self.has_parents {
+            self.rack(self.dying - 1) + 1
+        } else if self.is_held {
+            0
+        } else {
+            self.dying
+        };
+        // A group that only partly dies is not held.
+        let partial = if self.is_held {
+            self.dying % (self.hosts / self.groups)
+        } else {
+            0
+        };
+        [("dead", dead), ("unknown", self.dying - dead - partial)]
+    }
+
+    fn rack(self, host: u32) -> u32 {
+        (u64::from(host) * u64::from(self.racks) / u64::from(self.hosts)) as u32
+    }
+
     fn site(self, host: u32) -> String {
         format!("s{}", host / self.dying)
     }
@@ -71,7 +95,11 @@ impl Shape {
             json!({"name": format!("w{window}"), "hosts": hosts, "cron": "@hourly", "duration": "2h"})
         });
         let actions = (0..self.actions).map(|action| {
-            json!({"name": format!("a{action}"), "states": ["dead"], "command": {"start": ["/bin/true"]}})
+            // Each rule starts once, and then nothing changes for a minute.
+            json!({
+                "name": format!("a{action}"), "states": ["dead"], "per_minute": 1,
+                "command": {"start": ["/bin/true"]},
+            })
         });
         let groups = (0..self.groups).map(|group| format!("- {}\n", self.group(group, lists)));
         format!(
@@ -97,6 +125,9 @@ impl Shape {
                 .map(|host| self.address(host, 0).to_string())
                 .collect();
         }
+        if self.is_held {
+            group["mass_failure"] = "hold".into();
+        }
         if self.has_parents {
             group["parents"] = json!(["{{ labels.switch }}"]);
         }
@@ -116,7 +147,7 @@ impl Shape {
     }
 
     fn item(self, host: u32, replaced: u32) -> Value {
-        let rack = (u64::from(host) * u64::from(self.racks) / u64::from(self.hosts)) as u32;
+        let rack = self.rack(host);
         let (address, switch) = (
             self.address(host, replaced),
             self.part(rack, self.racks).start,
