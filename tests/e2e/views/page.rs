@@ -290,6 +290,11 @@ fn page_recovers_from_lost_answers() {
     browser.block(&[]);
     browser.until(&map_shows("up"));
     browser.until("streams.some(({ readyState }) => readyState === EventSource.OPEN)");
+
+    // The list does not depend on the pass over the fleet.
+    browser.block(&["*/api/v1/delays"]);
+    browser.open(PAGE);
+    browser.until(&lists("No host is down"));
 }
 
 /// Returns how many requests the page has sent whose URL matches this regular expression.

@@ -94,7 +94,6 @@ fn page_shows_a_dead_site_with_one_count_for_all_owners() {
     daemon.until_targets(fleet.targets().into(), "up", WITHIN);
     let browser = Browser::start(&net.monitor);
     browser.open(&format!("http://{}/", Daemon::web()));
-    browser.until("document.querySelectorAll('#slowest .sparkline').length === 10");
 
     fleet.kill(FRA);
     for part in [
@@ -110,6 +109,7 @@ fn page_shows_a_dead_site_with_one_count_for_all_owners() {
         );
     }
     shows(&browser, "#hosts tbody th", "^fra router");
+    browser.until("document.querySelectorAll('#slowest .sparkline').length === 10");
 
     // The offered command works as it is.
     browser.click("#headlines a");

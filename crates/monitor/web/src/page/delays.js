@@ -1,17 +1,44 @@
 // The delay and loss of the hosts of a view: their figures, and the slowest and lossiest of them.
 
 import { addressOf } from './address.js';
+import { ask } from './api.js';
 import { withParameters } from './choices.js';
 import { delayText, lossText, measureCells, measureHeaders, showMeasuredRows } from './measures.js';
 import { element } from './text.js';
 
 /** @typedef {import('./measures.js').Measured & { group: string, target: string }} Host */
 /** @typedef {{ rtt_median_seconds?: ?number, rtt_p99_seconds?: ?number, loss?: ?number }} Figures */
-/** @typedef {{ total: Figures, slowest: Host[], lossiest: Host[], partial: boolean }} Report */
+/** @typedef {{ targets: number, groups: Figures[], total: Figures, slowest: Host[], lossiest: Host[], partial: boolean }} Report */
+
+/** How long the rest of the page waits for a report, ms. */
+const PATIENCE = 1_000;
+
+/** @type {Report} */
+const NO_REPORT = { targets: Infinity, groups: [], total: {}, slowest: [], lossiest: [], partial: false };
 
 const figures = /** @type {HTMLElement} */ (document.querySelector('#figures'));
 const showLossiest = ranking('#lossiest', 'Lossiest', 'loss');
 const showSlowest = ranking('#slowest', 'Slowest', 'rtt');
+
+/**
+ * Returns a function that asks for the report of a selection. A pass over a large fleet must not
+ * hold up the news of an outage, so a slow answer is kept for the next call.
+ * @returns {(selection: { group?: string, label?: string }) => Promise<Report>}
+ */
+export function delayReader() {
+    /** @type {{ key: string, report: Report, pending: ?Promise<unknown> }} */
+    let last = { key: '', report: NO_REPORT, pending: null };
+    return async ({ group, label }) => {
+        const key = JSON.stringify([group, label]);
+        const own = (last = last.key === key ? last : { key, report: NO_REPORT, pending: null });
+        // The list of hosts has the same selection, and shows its errors.
+        own.pending ??= ask('delays', { group, label })
+            .catch(() => ({ ...NO_REPORT, targets: own.report.targets }))
+            .then((report) => Object.assign(own, { report, pending: null }));
+        await Promise.race([own.pending, new Promise((resolve) => setTimeout(resolve, PATIENCE))]);
+        return own.report;
+    };
+}
 
 /**
  * Returns the median, the 99th percentile and the loss as text.

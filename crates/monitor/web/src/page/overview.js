@@ -1,11 +1,10 @@
 // The view of the fleet: its map, who is not up, what they have in common, and what has changed.
 
 import { addressOf } from './address.js';
-import { ask } from './api.js';
 import { askChanges, showChanges } from './changes.js';
 import { askCommon, showCommon } from './common.js';
 import { showCounts } from './counts.js';
-import { figureTexts, showDelays } from './delays.js';
+import { delayReader, figureTexts, showDelays } from './delays.js';
 import { askHosts, showHosts } from './hosts.js';
 import { askHeadlines, showHeadlines } from './incidents.js';
 import { showMap } from './map.js';
@@ -28,14 +27,16 @@ let known = null;
 /** The groups that were shown last, and their delay and loss by name. */
 let [listed, figures] = [[], new Map()];
 
+const [askDelays, askFleetDelays] = [delayReader(), delayReader()];
+
 const zonesKey = (view) => JSON.stringify([arrangement(view), view.group, view.label, view.heat]);
 
 /** Asks for what is listed below the map. */
 export function load(view, _, monitor) {
     const zones = monitor.then(() => askZones(view));
-    const delays = ask('delays', { group: view.group, label: view.label });
+    const delays = askDelays(view);
     const hosts = delays.then(({ targets }) => askHosts(view, targets));
-    const ofGroups = view.group && !view.label ? ask('delays') : delays;
+    const ofGroups = view.group && !view.label ? askFleetDelays({}) : delays;
     return Promise.all([hosts, askCommon(view), askChanges(view), askHeadlines(view), zones, askSmoke(view), askGrid(view), delays, ofGroups]);
 }
 
