@@ -144,12 +144,19 @@ impl Locale {
             return format!("{}; {} {time}", headline.lasting_cause(), hosts(count));
         }
         let is_as_paged = incident.timeline.len() <= 1 && incident.recovered.is_none();
-        let part = headline.tally.split_once(INCLUDING).map(|(_, part)| part);
-        if let Some(part) = part.filter(|_| is_as_paged) {
+        // Hosts often join before Prometheus sends the first page, which still needs the total.
+        let has_total = is_as_paged
+            || incident.recovered.is_none() && (headline.count..headline.down).contains(&count);
+        let part = headline.tally.split_once(INCLUDING);
+        let owner = part.and_then(|(_, part)| Some(part.split_once(' ')?.1));
+        if let Some(owner) = owner.filter(|_| has_total) {
+            let is_exact = is_as_paged || headline.down == headline.total;
+            let bound = if is_exact { "" } else { "at least " };
             let (down, total) = (number(headline.down), hosts(headline.total));
             let whole = format!(
-                "{}: {down} of {total} {symptom} {time}{INCLUDING}{part}",
-                headline.scope
+                "{}: {bound}{down} of {total} {symptom} {time}{INCLUDING}{} {owner}",
+                headline.scope,
+                number(count.max(headline.count))
             );
             return match headline.lasting_cause() {
                 "" => whole,
@@ -161,12 +168,12 @@ impl Locale {
             _ if is_single && incident.evidence.behind == 0 => String::new(),
             IncidentScope::Target(_) | IncidentScope::Other => format!("{} ", hosts(count)),
             // The scope's other hosts may be down too, in the incidents of their owners.
-            _ => match part.and_then(|part| part.split_once(' ')) {
-                Some((_, owner)) => format!("{} {owner} ", hosts(count)),
+            _ => match owner {
+                Some(owner) => format!("{} {owner} ", hosts(count)),
                 None => format!("{} of {} ", number(count), hosts(headline.total.max(count))),
             },
         };
-        let cause = current_cause(headline, count, is_as_paged);
+        let cause = current_cause(headline, count, has_total);
         let scope = headline.scope_text();
         let among = format!(" ({})", hosts.trim_end());
         let among = if hosts.is_empty() { "" } else { &among };
@@ -185,8 +192,8 @@ impl Locale {
 }
 
 /// Returns what still holds of the cause of an incident that now has `count` hosts.
-fn current_cause(headline: &Headline, count: u32, is_as_paged: bool) -> String {
-    let cause = if is_as_paged {
+fn current_cause(headline: &Headline, count: u32, has_total: bool) -> String {
+    let cause = if has_total {
         &headline.cause
     } else {
         headline.lasting_cause()
@@ -319,9 +326,10 @@ mod tests {
     fn part_of_an_owner_is_never_given_as_the_whole() {
         let tally = "now 337 of 337 down, including 84 with team=db";
         assert_eq!(
-            [&[84][..], &[84, 80], &[84, 0]].map(|sizes| sentence("", tally, sizes)),
+            [&[84][..], &[84, 85], &[84, 80], &[84, 0]].map(|sizes| sentence("", tally, sizes)),
             [
                 "337 of 337 hosts down since 00:00, including 84 with team=db",
+                "337 of 337 hosts down since 00:00, including 85 with team=db",
                 "80 hosts with team=db down since 00:00",
                 "84 hosts with team=db down from 00:00 to 00:01",
             ]
