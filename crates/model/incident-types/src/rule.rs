@@ -72,7 +72,9 @@ impl Rule {
     pub const fn explanation(self) -> &'static str {
         match self {
             Self::Deadline => "a host was down for incident_after",
-            Self::SharedCause => "hosts failed together, so they did not wait for incident_after",
+            Self::SharedCause => {
+                "hosts failed together, so they waited at most for shared_incident_after"
+            }
             Self::Backoff => "a host reached its deadline while its group was in backoff",
             Self::Half => "half of a failure domain, or 100 hosts and a tenth of it, went down",
             Self::HalfUnanswered => "much of a failure domain is down or has never answered",
