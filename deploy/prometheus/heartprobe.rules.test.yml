@@ -47,8 +47,8 @@ tests:
   - name: 'An alert keeps its labels, and quotes the monitor that sees the most hosts affected'
     interval: 30s
     input_series:
-      - {series: 'heartprobe_incident_affected{instance="a", job="heartprobe", kind="down", severity="critical", id="a1", since="22:05 UTC", url="u", scope="group=web", total="337", cause="namely a, b and 14 more"}', values: '1x4'}
-      - {series: 'heartprobe_incident_text{instance="a", job="heartprobe", id="a1", text="group=web: 16 of 337 hosts down from 22:05 UTC to 22:06 UTC, namely a, b and 14 more"}', values: '_ 0x3'}
+      - {series: 'heartprobe_incident_affected{instance="a", job="heartprobe", kind="down", severity="critical", id="a1", since="22:05 UTC", url="u", scope="group=web", total="337", cause="namely a, b and 14 more"}', values: '1 1 1 300'}
+      - {series: 'heartprobe_incident_text{instance="a", job="heartprobe", id="a1", text="group=web: 16 of 337 hosts down from 22:05 UTC to 22:06 UTC, namely a, b and 14 more"}', values: '_ 0 0 stale'}
       - {series: 'heartprobe_incident_text{instance="b", job="heartprobe", id="a1", text="group=web: 2 of 337 hosts down since 22:05 UTC"}', values: '_ 2 stale'}
       - {series: 'heartprobe_incident_text{instance="a", job="heartprobe", id="b2", text="another"}', values: '9x4'}
     alert_rule_test:
@@ -57,7 +57,7 @@ tests:
         exp_alerts:
           - exp_labels: {kind: 'down', severity: 'critical', id: 'a1', since: '22:05 UTC', url: 'u', scope: 'group=web', total: '337', cause: 'namely a, b and 14 more'}
             exp_annotations:
-              summary: 'group=web: hosts down since 22:05 UTC, namely a, b and 14 more'
+              summary: 'group=web: hosts down since 22:05 UTC, at first a, b and 14 more'
               description: 'Hosts that have something in common do not answer. u'
               runbook_url: 'u'
       - alertname: HeartprobeHostsDown
@@ -74,6 +74,14 @@ tests:
           - exp_labels: {kind: 'down', severity: 'critical', id: 'a1', since: '22:05 UTC', url: 'u', scope: 'group=web', total: '337', cause: 'namely a, b and 14 more'}
             exp_annotations:
               summary: 'group=web: 16 of 337 hosts down from 22:05 UTC to 22:06 UTC, namely a, b and 14 more'
+              description: 'Hosts that have something in common do not answer. u'
+              runbook_url: 'u'
+      - alertname: HeartprobeHostsDown
+        eval_time: 1m30s
+        exp_alerts:
+          - exp_labels: {kind: 'down', severity: 'critical', id: 'a1', since: '22:05 UTC', url: 'u', scope: 'group=web', total: '337', cause: 'namely a, b and 14 more'}
+            exp_annotations:
+              summary: 'group=web: 300 of 337 hosts down since 22:05 UTC, at first a, b and 14 more'
               description: 'Hosts that have something in common do not answer. u'
               runbook_url: 'u'
 
@@ -192,7 +200,7 @@ tests:
         exp_alerts:
           - exp_labels: {kind: 'loss', severity: 'critical', id: 'a1', since: '22:05 UTC', url: 'http://a:9862/incidents/a1', scope: 'rack=r20', total: '80', cause: 'loses 30 % of pings'}
             exp_annotations:
-              summary: 'rack=r20: loses 30 % of pings, since 22:05 UTC'
+              summary: 'rack=r20: loses 30 % of pings, since 22:05 UTC (80 of 80 hosts)'
               description: 'Hosts that have something in common are alive, but lose pings. http://a:9862/incidents/a1'
               runbook_url: 'http://a:9862/incidents/a1'
 
@@ -246,7 +254,7 @@ tests:
         exp_alerts:
           - exp_labels: {kind: 'slow', severity: 'warning', id: 'a1', since: '22:05 UTC', url: 'http://a:9862/incidents/a1', scope: 'site=lon', total: '80', cause: '48 ms, usually 9 ms'}
             exp_annotations:
-              summary: 'site=lon: 48 ms, usually 9 ms, since 22:05 UTC'
+              summary: 'site=lon: 48 ms, usually 9 ms, since 22:05 UTC (80 of 80 hosts)'
               description: 'Hosts that have something in common reply much more slowly than usual. http://a:9862/incidents/a1'
               runbook_url: 'http://a:9862/incidents/a1'
 

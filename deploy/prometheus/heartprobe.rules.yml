@@ -8,6 +8,7 @@ groups:
   # max_over_time   The fallback has the peak, because the message of a resolved alert repeats its last text.
   # query           The monitor's sentence changes. As a label it would make a new alert each time.
   # else            The fallback, for monitors up to 0.5.0, during failed scrapes, and in Grafana, which cannot query there.
+  #                 It omits a count of 1, which is also the value of an open incident whose hosts have all recovered.
   - name: heartprobe-outages
     rules:
       # Incidents whose 0 may never have been scraped: their cluster went on working for a minute after it last reported them.
@@ -39,7 +40,7 @@ groups:
           and min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="down", target="", scope!="other"}[1d])) > 0
           unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: &hosts '{{ range printf "topk(1, heartprobe_incident_text{id=%q})" $labels.id | query }}{{ .Labels.text }}{{ else }}{{ $labels.scope }}: {{ if eq $labels.total "0" }}too few working hosts{{ else }}{{ if $labels.target }}{{ else if match "namely|including" (or $labels.cause "") }}hosts {{ else }}{{ $value | printf "%.0f" }} of {{ $labels.total }} hosts {{ end }}{{ if eq $labels.kind "service" }}without {{ $labels.service }}{{ else }}{{ $labels.kind }}{{ end }}{{ end }} since {{ $labels.since }}{{ with $labels.cause }}, {{ . }}{{ end }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}{{ end }}'
+          summary: &hosts '{{ range printf "topk(1, heartprobe_incident_text{id=%q})" $labels.id | query }}{{ .Labels.text }}{{ else }}{{ $labels.scope }}: {{ if eq $labels.total "0" }}too few working hosts{{ else }}{{ if $labels.target }}{{ else if or (le $value 1.0) (match " down, including " (or $labels.cause "")) }}hosts {{ else }}{{ $value | printf "%.0f" }} of {{ $labels.total }} hosts {{ end }}{{ if eq $labels.kind "service" }}{{ if $labels.target }}down{{ else }}without {{ $labels.service }}{{ end }}{{ else if eq $labels.kind "zombie" }}alive but not serving{{ else if eq $labels.kind "slow" }}overloaded{{ else if eq $labels.kind "disputed" }}only partly reachable{{ else }}{{ $labels.kind }}{{ end }}{{ end }} since {{ $labels.since }}{{ with $labels.cause }}, {{ reReplaceAll "^namely" "at first" . }}{{ end }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}{{ end }}'
           description: 'Hosts that have something in common do not answer. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 
@@ -86,7 +87,7 @@ groups:
           min without (instance, job) (last_over_time(heartprobe_incident_affected{kind="partition"}[1d])) > 0
           unless on (id) heartprobe:dropped_incidents
         annotations:
-          summary: &measured '{{ range printf "topk(1, heartprobe_incident_text{id=%q})" $labels.id | query }}{{ .Labels.text }}{{ else }}{{ $labels.scope }}: {{ or $labels.cause $labels.kind }}, since {{ $labels.since }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}{{ end }}'
+          summary: &measured '{{ range printf "topk(1, heartprobe_incident_text{id=%q})" $labels.id | query }}{{ .Labels.text }}{{ else }}{{ $labels.scope }}: {{ or $labels.cause $labels.kind }}, since {{ $labels.since }}{{ if and (gt $value 1.0) (ne $labels.kind "partition") }} ({{ $value | printf "%.0f" }} of {{ $labels.total }} hosts){{ end }}{{ range printf "topk(1, heartprobe_incident_note{id=%q})" $labels.id | query }}; {{ .Labels.note }}{{ end }}{{ end }}'
           description: 'Hosts answer the monitor, but do not reach each other. {{ $labels.url }}'
           runbook_url: '{{ $labels.url }}'
 

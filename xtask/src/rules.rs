@@ -268,6 +268,15 @@ mod tests {
             .filter(|expression| expression.contains("heartprobe_incident"))
             .collect();
         assert_eq!(of_incidents.len(), 18);
+        for alert in file.groups[0].alerts() {
+            let quotes = alert.annotations["summary"].contains(END_OF_QUOTE);
+            assert_eq!(
+                quotes,
+                of_incidents.contains(&&alert.expr),
+                "{}",
+                alert.name
+            );
+        }
         for expression in of_incidents {
             let (before, after) = expression
                 .split_once("unless on (id) heartprobe:dropped_incidents")

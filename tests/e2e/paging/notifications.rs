@@ -439,7 +439,8 @@ fn certificate_makes_one_ticket_and_then_one_page() {
 
     daemon.reload(&format!("certificates: {{critical_before: 11d}}\n{config}"));
     receivers.expect_page(EXPIRES);
-    assert!(receivers.of("pager")[0].text.ends_with(" and 13 more"));
+    let page = receivers.of("pager").remove(0).text;
+    assert!(page.ends_with(" and 13 more"), "{page}");
 
     let daemon = daemon.restart(Signal::KILL);
     let pings = |scrape: &Scrape| scrape.sum("heartprobe_target_pings_total", &[]);
