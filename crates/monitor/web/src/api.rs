@@ -57,11 +57,13 @@ static HISTORY_READERS: Semaphore = Semaphore::const_new(2);
 /// The places for changes of maintenance, which must not wait behind the searches of readers.
 static CHANGES: Semaphore = Semaphore::const_new(8);
 
+/// The place for passes over all targets for their delay. News of an outage must not wait for them.
+static SURVEYS: Semaphore = Semaphore::const_new(1);
+
 pub(super) fn router() -> Router<Arc<WebState>> {
     let unknown = || async { Problem(StatusCode::NOT_FOUND, "there is no such path".to_owned()) };
     // Large answers are also compressed on the thread that searches.
     let searches = common::router()
-        .merge(delays::router())
         .merge(groups::router())
         .merge(services::router())
         .merge(states::router())
@@ -80,6 +82,7 @@ pub(super) fn router() -> Router<Arc<WebState>> {
         .route("/openapi.json", get(async || json(DESCRIPTION)))
         .route_layer(from_fn(represent))
         .merge(searches)
+        .merge(delays::router().route_layer(from_fn(survey)))
         .fallback(unknown)
         .layer(map_response(as_problem))
 }
@@ -103,6 +106,11 @@ pub fn searching(paths: Router<Arc<WebState>>) -> Router<Arc<WebState>> {
 /// to do.
 pub(super) async fn search(question: Request, next: Next) -> Response {
     answer_in_turn(&threads::SEARCHES, threads::lower_priority, question, next).await
+}
+
+/// The same for a pass over all targets for their delay.
+async fn survey(request: Request, next: Next) -> Response {
+    answer_in_turn(&SURVEYS, threads::lower_priority, request, next).await
 }
 
 /// The same for a change of maintenance, which evaluates selectors. Pages depend on it.

@@ -40,12 +40,7 @@ use tokio::{
 
 pub use self::links::ExternalLink;
 use self::{
-    api::{
-        cluster::ClusterReader,
-        delays::{DelayFilter, DelayReport},
-        scan_cache::ScanCache,
-        states::LastStates,
-    },
+    api::{cluster::ClusterReader, delays::DelayFilter, scan_cache::ScanCache, states::LastStates},
     coding::Coding,
     page::View,
 };
@@ -149,7 +144,7 @@ pub struct WebState {
     /// A scrape of only the alerts must not wait behind large ones.
     alert_scrapes: Arc<Semaphore>,
     states: LastStates,
-    delays: ScanCache<DelayFilter, DelayReport>,
+    delays: ScanCache<DelayFilter, representation::Representation>,
     /// Only scrapes subscribe. The server waits for subscribers, and must not wait for a search that holds this state.
     stopping: watch::Sender<bool>,
 }

@@ -16,6 +16,8 @@ use axum::{
     response::{IntoResponse as _, Response},
 };
 use flate2::{Compression, write::GzEncoder};
+use heartprobe_http::problem::Problem;
+use serde::Serialize;
 
 use super::coding::Coding;
 
@@ -49,6 +51,17 @@ impl Representation {
             plain,
             gzipped: OnceLock::new(),
         }
+    }
+
+    /// Creates it for a document in JSON.
+    pub fn json(document: &impl Serialize) -> Result<Self, Problem> {
+        let content = serde_json::to_vec(document)
+            .map_err(|error| Problem(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
+        let kind = (
+            header::CONTENT_TYPE,
+            HeaderValue::from_static("application/json"),
+        );
+        Ok(Self::new(HeaderMap::from_iter([kind]), content.into()))
     }
 
     /// Returns what the client gets that sent these headers.

@@ -5,6 +5,7 @@ use std::{sync::Arc, time::Instant};
 use axum::{
     Router,
     extract::{Query, State as Shared},
+    http::HeaderMap,
     response::Response,
     routing::get,
 };
@@ -15,12 +16,12 @@ use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    answer, measures,
+    measures,
     parameters::Selector,
     selection::{TargetMatcher, find_group},
     targets::TargetSummary,
 };
-use crate::WebState;
+use crate::{WebState, representation::Representation};
 
 /// How many of the slowest and of the lossiest targets are listed.
 const LISTED: usize = 10;
@@ -146,13 +147,14 @@ pub(super) fn router() -> Router<Arc<WebState>> {
 async fn get_delays(
     Shared(shared): Shared<Arc<WebState>>,
     Query(filter): Query<DelayFilter>,
+    headers: HeaderMap,
 ) -> Result<Response, Problem> {
     let overview = shared.web.exporter.live.overview();
-    let scan = || scan(&overview, &filter);
+    let scan = || Representation::json(&scan(&overview, &filter)?);
     let report = shared
         .delays
         .get(&overview.fleet, filter.clone(), Instant::now(), scan)?;
-    Ok(answer(&*report))
+    Ok(report.answer(&headers))
 }
 
 fn scan(overview: &Overview<'_>, filter: &DelayFilter) -> Result<DelayReport, Problem> {

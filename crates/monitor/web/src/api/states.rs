@@ -9,7 +9,7 @@ use std::{
 use axum::{
     Router,
     extract::{Query, State as Shared},
-    http::{HeaderMap, HeaderValue, StatusCode, header},
+    http::HeaderMap,
     response::Response,
     routing::get,
 };
@@ -42,10 +42,14 @@ const OLD: u8 = b'I';
 /// Follows the numbers of the states: `unknown` behind a dead parent.
 const BEHIND: u8 = 7;
 
+type Answers = Mutex<HashMap<StatesKind, (Instant, Arc<Representation>)>>;
+
 /// The last answers, each with when it was written.
 #[derive(Default)]
 pub struct LastStates {
-    answers: Mutex<HashMap<StatesKind, (Instant, Arc<Representation>)>>,
+    answers: Answers,
+    /// Answers with `heat` take longer, and must not hold the lock of the others.
+    heat_answers: Answers,
     groups: FleetCache<Vec<Part>>,
     /// By the labels that make a zone.
     pub(super) zones: FleetCache<Mutex<HashMap<Vec<String>, Zones>>>,
@@ -190,21 +194,16 @@ impl LastStates {
         kind: StatesKind,
         read: impl FnOnce() -> T,
     ) -> Result<Arc<Representation>, Problem> {
-        let mut last = self.answers.lock().unwrap_or_else(PoisonError::into_inner);
+        let answers = kind
+            .alphabet
+            .heat
+            .map_or(&self.answers, |_| &self.heat_answers);
+        let mut last = answers.lock().unwrap_or_else(PoisonError::into_inner);
         last.retain(|_, (at, _)| at.elapsed() < SHARED_FOR);
         if let Some((_, states)) = last.get(&kind) {
             return Ok(states.clone());
         }
-        let states = serde_json::to_vec(&read())
-            .map_err(|error| Problem(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
-        let json = (
-            header::CONTENT_TYPE,
-            HeaderValue::from_static("application/json"),
-        );
-        let states = Arc::new(Representation::new(
-            HeaderMap::from_iter([json]),
-            states.into(),
-        ));
+        let states = Arc::new(Representation::json(&read())?);
         last.insert(kind, (Instant::now(), states.clone()));
         Ok(states)
     }

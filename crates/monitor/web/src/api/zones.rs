@@ -19,7 +19,7 @@ use super::{
     layout::{self, Zones},
     parameters::Selector,
     selection::{TargetMatcher, find_group},
-    states::{Alphabet, LastStates, StatesKind, characters},
+    states::{Alphabet, StatesKind, characters},
 };
 use crate::WebState;
 
@@ -100,6 +100,11 @@ async fn get_zones(
         labels: labels.as_ref(),
         ..TargetMatcher::default()
     };
+    let heat = || {
+        alphabet
+            .heat
+            .map(|heat| heat.characters(&overview, &shared.states.heat))
+    };
     if matcher.group.is_some() || matcher.labels.is_some() {
         let fleet = &overview.fleet;
         let mut wanted = fleet
@@ -109,7 +114,7 @@ async fn get_zones(
         matcher.check()?;
         return Ok(answer(&read(
             &overview,
-            &shared.states,
+            heat().as_deref().map(String::as_str),
             &zones,
             levels,
             alphabet,
@@ -121,30 +126,35 @@ async fn get_zones(
     };
     let states = shared.states.get(kind, || {
         let fleet = &overview.fleet;
+        // Outside the lock of the layouts, which other answers need.
+        let heat = heat();
         let layouts = shared.states.zones.get(fleet, Mutex::default);
         let mut layouts = layouts.lock().unwrap_or_else(PoisonError::into_inner);
         let arrange = || layout::by_labels(fleet, &mut fleet.iter(), &levels);
         let zones = layouts.entry(levels.clone()).or_insert_with(arrange);
-        read(&overview, &shared.states, zones, levels, alphabet)
+        read(
+            &overview,
+            heat.as_deref().map(String::as_str),
+            zones,
+            levels,
+            alphabet,
+        )
     })?;
     Ok(states.answer(&headers))
 }
 
 fn read(
     overview: &Overview<'_>,
-    last: &LastStates,
+    heat: Option<&str>,
     zones: &Zones,
     levels: Vec<String>,
     alphabet: Alphabet,
 ) -> ZoneStates {
     let all = characters(overview, alphabet);
-    let heat = alphabet
-        .heat
-        .map(|heat| heat.characters(overview, &last.heat));
     let zones = zones.iter().map(|(values, part)| Zone {
         values: values.clone(),
         states: part.pick(&all),
-        heat: heat.as_ref().map(|all| part.pick(all)),
+        heat: heat.map(|all| part.pick(all)),
     });
     ZoneStates {
         zones: zones.collect(),
