@@ -10,10 +10,10 @@ const WITHIN: Duration = Duration::from_mins(2);
 /// Draws the fleet of a demo that runs in this namespace, and one of its hosts that is dead.
 pub fn draw(monitor: &Namespace, folder: &Path) {
     let browser = Browser::start(monitor);
-    browser.emulate(1200, "light");
+    browser.emulate(1366, "light");
     browser.open(&format!("http://{}/?by=rack", Daemon::web()));
     let has_outage = || {
-        (browser.run("return document.body.innerText.includes('81 of 81 hosts down, behind')")
+        (browser.run("return document.body.innerText.includes('81 of 81 hosts down since')")
             == true)
             .then_some(())
     };

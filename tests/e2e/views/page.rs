@@ -229,7 +229,7 @@ fn small_fleet_shows_delay_and_loss_at_once() {
     matches("#hosts", &format!("{slow}.*{fast}.*{empty}"));
 
     browser.click("#colouring a[href$=loss]");
-    matches("#scale", "in %");
+    matches("#scale", "Loss .%.");
     browser.until(&format!(
         "{} && {} && !{}",
         map_shows("heat"),
@@ -292,7 +292,10 @@ fn page_recovers_from_lost_answers() {
     browser.until("streams.some(({ readyState }) => readyState === EventSource.OPEN)");
 
     // The list does not depend on the pass over the fleet.
-    browser.block(&["*/api/v1/delays"]);
+    browser.run_before_pages(
+        "const send = fetch;
+         window.fetch = (url, options) => /delays/.test(url) ? new Promise(() => {}) : send(url, options);",
+    );
     browser.open(PAGE);
     browser.until(&lists("No host is down"));
 }

@@ -17,6 +17,7 @@ const PATIENCE = 1_000;
 const NO_REPORT = { targets: Infinity, groups: [], total: {}, slowest: [], lossiest: [], partial: false };
 
 const figures = /** @type {HTMLElement} */ (document.querySelector('#figures'));
+const shardNote = /** @type {HTMLElement} */ (document.querySelector('#shard'));
 const showLossiest = ranking('#lossiest', 'Lossiest', 'loss');
 const showSlowest = ranking('#slowest', 'Slowest', 'rtt');
 
@@ -55,7 +56,8 @@ export function figureTexts({ rtt_median_seconds: median, rtt_p99_seconds: p99, 
  * @param {boolean} hasRankings False where the list above already has the wanted hosts.
  */
 export function showDelays({ total, slowest, lossiest, partial }, hasRankings) {
-    const names = ['median', '99th percentile', partial ? 'loss, in this monitor’s shard' : 'loss'];
+    const names = ['median', '99th percentile', 'loss of living hosts'];
+    shardNote.hidden = !partial;
     figures.replaceChildren(...figureTexts(total).map((text, at) => text && element('span', {}, element('b', {}, text), ` ${names[at]}`)));
     showLossiest(hasRankings ? lossiest : []);
     showSlowest(hasRankings ? slowest : []);

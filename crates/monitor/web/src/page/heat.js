@@ -36,13 +36,14 @@ export function showHeat(parts, heat) {
     const [first, last] = heat === 'rtt' ? usedSteps(parts, bounds.length) : [0, bounds.length];
     const ramp = getComputedStyle(document.documentElement).getPropertyValue('--heat').trim().split(' ');
     const colours = Array.from({ length: bounds.length + 1 }, (_, step) => blend(ramp, (step - first) / (last - first)));
-    const [factor, unit] = heat === 'rtt' ? [1000, 'ms'] : [100, '%'];
+    const [factor, title] = heat === 'rtt' ? [1000, 'Delay (ms)'] : [100, 'Loss (%)'];
+    const bound = (/** @type {number} */ step) => Number((factor * bounds[step]).toPrecision(2));
     const swatches = colours.slice(first, last + 1).map((colour, at) => {
-        const swatch = element('span', { className: 'step' }, first + at < last ? Number((factor * bounds[first + at]).toPrecision(2)) : 'more');
+        const swatch = element('span', { className: 'step' }, first + at < last ? bound(first + at) : `>${bound(last - 1)}`);
         swatch.style.borderColor = colour;
         return swatch;
     });
-    const create = () => element('p', {}, `Up to, in ${unit}`, element('span', {}, ...swatches), stateMark('dead', 'down'), stateMark('unknown', 'no value'));
+    const create = () => element('p', {}, title, element('span', {}, ...swatches), stateMark('dead', 'down'), stateMark('unknown', 'no value'));
     update(legend, [[[heat, colours].join(), create]]);
     return colours;
 }

@@ -14,7 +14,7 @@ const LISTED = 200;
 /** Up to this many hosts are all listed at once: a /24 fits. */
 const SMALL = 256;
 
-/** This many hosts that have never answered do not push the others out of sight. */
+/** A view counts as a network only if more addresses than this, and most of all, have never answered. */
 const FEW = 5;
 
 const [title, head, rows, note] = ['h1', 'thead', 'tbody', 'p'].map((selector) => document.querySelector(`#hosts ${selector}`));
@@ -49,8 +49,8 @@ function isDown({ state, maintenance }) {
 
 /** Puts hosts in trouble first, and the empty addresses of a network last. */
 function sortByUrgency(targets) {
-    const isEmpty = ({ pings }) => pings?.answered === 0;
-    const isNetwork = targets.filter(isEmpty).length > FEW;
+    const isEmpty = ({ pings, behind, address, target }) => pings?.answered === 0 && !behind && address?.includes(target);
+    const isNetwork = targets.filter(isEmpty).length > Math.max(FEW, targets.length / 2);
     const rank = (target) => (isNetwork && isEmpty(target) ? 3 : isDown(target) ? 0 : target.lossy ? 1 : 2);
     targets.sort((one, other) => rank(one) - rank(other) || one.behind - other.behind);
 }

@@ -50,9 +50,10 @@ function facts(incident) {
     const links = (references) =>
         references.length > 0 && element('span', {}, ...references.flatMap((one) => [incidentLink(one), ' ']));
     const state = kind === 'loss' ? 'lossy' : '';
+    const sort = { loss: 'loss', slow: 'rtt' }[kind];
     const isGroup = selector.length === 1 && selector[0][0] === 'group';
     const label = selector.map(([name, value]) => selectorOf(name, value)).join();
-    const hosts = addressOf(isGroup ? { group: selector[0][1], state } : { label, state });
+    const hosts = addressOf(isGroup ? { group: selector[0][1], state, sort } : { label, state, sort });
     const hasOtherMembers = incident.mesh || incident.rule === 'restarts' || ['job', 'certificate', 'partition'].includes(kind);
     const isOfHosts = !hasOtherMembers && (incident.members.length > 0 || isGroup);
     return [
@@ -61,13 +62,13 @@ function facts(incident) {
         ['Rule', incident.reason && `${incident.rule}: ${incident.reason}`],
         ['Since', since(incident)],
         ['Until', until && since({ since: until })],
-        ['Dead parent', parent && element('span', {}, hostLink(parent), `, with ${number(behind)} hosts behind it`)],
+        ['Parent that failed', parent && element('span', {}, hostLink(parent), `, with ${number(behind)} hosts behind it`)],
         ['Trace', path],
         ['Elsewhere', elsewhere?.[1] > 0 && `${number(elsewhere[0])} of ${number(elsewhere[1])} hosts had the same symptom when it opened`],
         ['Grew out of', links(follows)],
         ['Continued as', links(successors)],
         ['Shared labels', Object.entries(labels).map((label) => label.join('=')).join(', ')],
-        ['Hosts', selector.length > 0 && element('a', { href: hosts }, `all that are ${state || 'not up'} now`)],
+        ['Hosts', selector.length > 0 && element('a', { href: hosts }, kind === 'slow' ? 'the slowest now' : `all that are ${state || 'not up'} now`)],
         ['Job', kind === 'job' && element('a', { href: addressOf({ page: 'jobs', job: incident.scope.replace(/^job=(\*\/)?/, '') }) }, 'its last runs')],
         ['Mesh', incident.mesh && element('a', { href: addressOf({ page: 'mesh', from: incident.mesh[0], to: incident.mesh[1] }) }, 'the matrix and the failing pairs of hosts')],
     ];

@@ -42,7 +42,7 @@ export function severityMark({ severity, until, ended, withdrawn, continued }) {
  */
 export function symptom({ scope, summary, tally }) {
     const text = summary.startsWith(scope) ? summary.slice(scope.length).replace(/^:? /, '') : summary;
-    // The total holds only for the moment of the page.
+    // The total held only when the alert was sent.
     return tally && text.endsWith(tally) ? text.slice(0, -tally.length).replace(/[,;] $/, '') : text;
 }
 

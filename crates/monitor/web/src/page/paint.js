@@ -55,7 +55,7 @@ export class Painter {
         const group = this.groups[blocks[number].group];
         const { position, share } = group.worst(cell * hosts, hosts);
         const { state, inMaintenance, isUnannounced, isOld } = group.state(position);
-        const isMeasured = this.heatColours && !['dead', 'down'].includes(state);
+        const isMeasured = this.heatColours && ['up', 'overloaded', 'pending'].includes(state);
         const hue = isMeasured ? (this.heatColours[group.heat[position] - LOWEST_STEP] ?? this.colours.unknown) : this.colours[state];
         // One dead host of a hundred can be seen, and looks different from a hundred.
         const strength = state === 'up' || isMeasured || isUnannounced ? 1 : isOld || inMaintenance ? OLD : FAINTEST + (1 - FAINTEST) * share;
