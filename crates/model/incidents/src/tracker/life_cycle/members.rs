@@ -41,9 +41,12 @@ pub fn join(
         if number == at || !open.has_any(hosts) {
             continue;
         }
-        let is_replaced = open.headline().pattern == Pattern::NeverAnswered
-            || successor.scope == IncidentScope::Other
-                && successor.absorbs.contains(&open.headline().id);
+        let is_absorbed = successor.absorbs.contains(&open.headline().id);
+        let is_replaced = match open.headline().pattern {
+            // Tickets that are adopted together share their hosts, and neither succeeds the other.
+            Pattern::NeverAnswered => is_absorbed || successor.pattern != Pattern::NeverAnswered,
+            _ => is_absorbed && successor.scope == IncidentScope::Other,
+        };
         for (host, claim) in open.among(hosts) {
             if claim.is_leaving() || is_replaced {
                 hand_over(open, Subject::Host(host), successor);
