@@ -129,6 +129,36 @@ fn hosts_that_boot_are_no_second_outage_unless_they_stay_zombies() {
 }
 
 #[test]
+fn hosts_that_get_worse_keep_a_degraded_rack_open_only_if_no_other_recovers() {
+    use IncidentKind::{Down, Flapping, Loss, Mtu, Slow, Zombie};
+    for (kind, worse, hosts, expected) in [
+        (Loss, Down, 1, 2),
+        (Loss, Down, 15, 2),
+        (Mtu, Zombie, 1, 2),
+        (Slow, Loss, 1, 2),
+        (Flapping, Down, 1, 2),
+        (Loss, Down, 20, 1),
+    ] {
+        let mut world = World::new(fleet(400, false), 1);
+        world.harm(rack(7), kind);
+        world.run(60);
+        world.harm(rack(7).take(hosts), worse);
+        world.run(60);
+        world.heal(rack(7).skip(hosts));
+        world.run(310);
+        assert_eq!(
+            world.monitors[0].ended.len(),
+            expected - 1,
+            "{kind:?} {hosts}"
+        );
+        world.harm(rack(7).skip(hosts), kind);
+        world.run(60);
+        let pages = world.pages.iter().filter(|own| own.headline.kind == kind);
+        assert_eq!(pages.count(), expected, "{kind:?} {hosts}");
+    }
+}
+
+#[test]
 fn switch_with_a_single_host_is_one_incident() {
     let mut world = World::new(fleet(22, true), 1);
     world.kill(20..22);

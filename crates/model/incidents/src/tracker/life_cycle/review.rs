@@ -145,8 +145,10 @@ fn mark_leaving(
         Claim::Leaving
     };
     let leaving = outgrown(step, open, failing, clock);
-    for &host in &leaving {
-        (open.members.entry(Subject::Host(host))).and_modify(|member| member.claim = claim);
+    let mut leaving = set_claims(open, leaving, claim);
+    if !headline.kind.is_outage() {
+        let hidden = hidden_remainder(known.clocks, open);
+        leaving.extend(set_claims(open, hidden, Claim::Leaving));
     }
     if matches!(
         headline.kind,
@@ -157,6 +159,30 @@ fn mark_leaving(
         open.review_at(clock + Duration::from_secs(pause));
     }
     leaving
+}
+
+/// Sets the claim on these hosts, and returns them.
+fn set_claims(open: &mut OpenIncident, hosts: Vec<TargetIndex>, claim: Claim) -> Vec<TargetIndex> {
+    for &host in &hosts {
+        (open.members.entry(Subject::Host(host))).and_modify(|member| member.claim = claim);
+    }
+    hosts
+}
+
+/// Returns the last members of a degraded scope, if something worse hides the recovery of them all.
+/// They would keep its incident open, and the scope's next fault would join that without a page.
+fn hidden_remainder(clocks: &Clocks, open: &OpenIncident) -> Vec<TargetIndex> {
+    let is_worse = |kind: IncidentKind| kind.is_outage() || kind < open.headline().kind;
+    let is_hidden = |host| clocks.symptom(host).is_some_and(|own| is_worse(own.kind));
+    let staying = || {
+        let hosts = open.hosts();
+        hosts.filter_map(|(host, member)| (!member.claim.is_leaving()).then_some(host))
+    };
+    // If all hosts have got worse, nothing says that the fault is over.
+    if staying().all(is_hidden) && open.count() < open.incident.peak {
+        return staying().collect();
+    }
+    Vec::new()
 }
 
 /// Updates which services an incident of zombies covers.
