@@ -19,7 +19,7 @@ use crate::{
             BACKOFF_QUIET, LOSS_FACTOR, MAX_GATHER, MAX_NAMES, MAX_SUCCESSORS, MAX_TRACED,
             MEASURED_PER_SECOND, TRACE_TIME,
         },
-        values::{Claim, Clock, OpenIncident, Status, Step, Subject, Topic, has},
+        values::{Claim, Clock, OpenIncident, Status, Step, Subject, Topic, class_of, has},
     },
 };
 
@@ -128,10 +128,12 @@ fn mark_leaving(
     let incident = open.incident.clone();
     let headline = &incident.headline;
     // Members leave an outage only after most have recovered, and listing them is costly.
-    if headline.kind == IncidentKind::Down && open.recovered.is_none()
-        || headline.kind == IncidentKind::Unwatched
-    {
+    if headline.kind == IncidentKind::Down && open.recovered.is_none() {
         return Vec::new();
+    }
+    if headline.kind == IncidentKind::Unwatched {
+        let dead = dead_remainder(known, step, open, clock);
+        return set_claims(open, dead, Claim::Leaving);
     }
     let topic = Some(Topic::of(headline));
     let mut failing: Vec<_> = open.affected().collect();
@@ -167,6 +169,31 @@ fn set_claims(open: &mut OpenIncident, hosts: Vec<TargetIndex>, claim: Claim) ->
         (open.members.entry(Subject::Host(host))).and_modify(|member| member.claim = claim);
     }
     hosts
+}
+
+/// Returns the unreachable members that stay dead although half of all are back. The path works, so
+/// they need a page of their own.
+fn dead_remainder(
+    known: KnownHosts<'_>,
+    step: &Step<'_>,
+    open: &mut OpenIncident,
+    clock: Clock,
+) -> Vec<TargetIndex> {
+    // Hosts that went into maintenance, or were removed, prove no repair.
+    let Some(eased) = open.recovered.and(open.incident.eased) else {
+        return Vec::new();
+    };
+    let mut dead: Vec<_> = open.affected().collect();
+    dead.retain(|&host| known.clocks.is_down(host));
+    // Their verdicts may be from before the repair.
+    let classes = dead.iter().filter_map(|&host| class_of(known.fleet, host));
+    let detection = classes.map(|class| class.time_to_miss(class.policy.dead_after.max(2)));
+    let due = clock.saturating_sub(step.age_of(eased)) + detection.max().unwrap_or_default();
+    if clock < due {
+        open.review_at(due);
+        dead.clear();
+    }
+    dead
 }
 
 /// Returns the last members of a degraded scope, if something worse hides the recovery of them all.

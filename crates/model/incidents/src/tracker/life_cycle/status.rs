@@ -4,7 +4,7 @@ use heartprobe_fleet::Group;
 use probe_common::index::TargetIndex;
 
 use crate::{
-    Headline, HostCondition, Incident, IncidentKind, Pattern,
+    Headline, HostCondition, Incident, IncidentKind, Pattern, Symptom,
     tracker::{
         clocks::{host::HostState, known::KnownHosts},
         due::groups::Groups,
@@ -46,6 +46,15 @@ pub fn of_host(
         _ if is_ticket && known.clocks.history(host).past == Past::Answered => Status::Well,
         IncidentKind::Unwatched if !kind.is_silence() => unclear,
         IncidentKind::Unwatched if known.reaches(headline, host) => Status::Failing,
+        // A tunnel that comes up and passes nothing is still the same outage.
+        IncidentKind::Down
+            if headline.scope.unwatched_cause() == Some(Symptom::UNREACHABLE)
+                && !is_ticket
+                && member.is_affected
+                && known.reaches(headline, host) =>
+        {
+            Status::Failing
+        }
         // The monitor can probe the host again, so a death needs a page of its own.
         IncidentKind::Down if kind == IncidentKind::Unwatched => match condition {
             HostCondition::Symptom(_) if member.is_affected => Status::Unannounced,
