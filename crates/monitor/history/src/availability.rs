@@ -49,6 +49,7 @@ use super::{
     cause::CauseKind,
     cohorts::{Cohort, LabelFilter, SpanIndex, TargetPeriod, WholeFleet},
     copies::{self, CopyFile},
+    cuts,
     epochs::Epochs,
     files::{DatedFile, STALE, dated_files},
     journal::{Journal, Span, SpanKind},
@@ -376,7 +377,7 @@ impl FleetHistory {
         Ok(journal.complete)
     }
 
-    /// Returns for each cause when the dead parent that it names was in maintenance.
+    /// Returns for each cause when a window of the dead parent that it names covered its hosts.
     fn maintenance_of_parents(&self) -> Vec<TimeSet> {
         let parents = || {
             self.causes
@@ -384,14 +385,38 @@ impl FleetHistory {
                 .map(|cause| CauseKind::of(cause).dead_parent())
         };
         let mut windows: HashMap<_, _> = parents().map(|name| (name, Vec::new())).collect();
-        for (name, number) in self.numbers.known() {
-            if let Some(windows) = windows.get_mut(&Some(name)) {
-                windows.extend(self.spans.timed_maintenance(number));
-            }
+        let mut planned: Vec<_> = (self.numbers.known())
+            .filter(|&(name, _)| windows.contains_key(&Some(name)))
+            .collect();
+        planned.retain(|&(_, number)| self.spans.timed_maintenance(number).next().is_some());
+        let numbers = planned.iter().map(|&(_, number)| TargetIndex(number));
+        let behind = cuts::hosts_behind(self.numbers.fleet(), numbers);
+        for (name, number) in planned {
+            let covered = self.cuts_in_windows(number, &behind[&TargetIndex(number)]);
+            windows.entry(Some(name)).or_default().extend(covered);
         }
         parents()
             .map(|name| windows[&name].iter().cloned().collect())
             .collect()
+    }
+
+    /// Returns the parts of a parent's timed windows in which most of its `hosts` were down.
+    fn cuts_in_windows(&self, parent: u32, hosts: &[TargetIndex]) -> Vec<Range<u64>> {
+        let past = |&host: &TargetIndex| {
+            let mut timeline = self.timelines.get(host.0);
+            timeline.end(State::Up, self.now, &self.gaps);
+            let outages: TimeSet = timeline.outages().map(|(time, _)| time).collect();
+            (self.members.since(host), outages)
+        };
+        let hosts: Vec<_> = hosts.iter().map(past).collect();
+        let cuts = self.spans.timed_maintenance(parent).flat_map(|window| {
+            let listed = hosts.iter().filter(|(since, _)| *since <= window.start);
+            cuts::mostly_down(
+                listed.map(|(_, outages)| outages),
+                window.start..window.end.min(self.now),
+            )
+        });
+        cuts.collect()
     }
 
     /// Returns until when the roster lists a target; `None`: it never does.

@@ -17,6 +17,7 @@ mod cause;
 mod clock;
 mod cohorts;
 mod copies;
+pub mod cuts;
 mod epochs;
 mod files;
 mod interner;

@@ -19,6 +19,7 @@ pub mod leadership;
 pub mod maintenance;
 pub mod mass_failures;
 pub mod overview;
+pub mod parent_windows;
 pub mod ranking;
 pub mod readings;
 pub mod shared_fleet;

@@ -30,7 +30,7 @@ use heartprobe_feature::worker::Worker;
 use heartprobe_incidents::{
     Changes, FleetView as _, IncidentKind, Role, Severity, Step, Tracker, text::Locale,
 };
-use heartprobe_live::{incidents::archive, snapshot::Live};
+use heartprobe_live::{incidents::archive, parent_windows::CutBoard, snapshot::Live};
 use heartprobe_metrics::{MonitorMetrics, Unfit};
 use heartprobe_os::{
     clock,
@@ -196,6 +196,10 @@ impl IncidentDriver {
         }
         let (mut overview, settings) = (self.live.overview(), board.settings.load_full());
         self.vetoes.overrule(&mut overview);
+        let cuts = self.live.extensions.board::<CutBoard>();
+        if cuts.update(&overview, now) {
+            self.finder = ChangeFinder::default();
+        }
         if role == Role::Unable && self.has_judged && self.cluster.is_some() {
             self.gray.isolated = Some(Instant::now());
         }

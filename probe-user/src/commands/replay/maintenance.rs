@@ -8,12 +8,15 @@ use std::{
 };
 
 use heartprobe_fleet::{Fleet, TargetSearch};
-use heartprobe_history::{CauseKind, PastEvent};
+use heartprobe_history::{CauseKind, PastEvent, cuts};
 use heartprobe_incidents::{
     IncidentKind,
     replay::{Outage, Replay},
 };
-use heartprobe_live::maintenance::{Hosts, MaintenanceWindows};
+use heartprobe_live::{
+    maintenance::{Hosts, MaintenanceWindows},
+    parent_windows::GRACE,
+};
 use heartprobe_time::time_set::TimeSet;
 use probe_common::index::TargetIndex;
 
@@ -175,11 +178,22 @@ pub(super) fn apply(outages: &Outages, fleet: &Fleet, replay: &mut Replay) {
                     replay.add_maintenance([host].into(), outage);
                 }
             } else if let Some(dead) = dead.get(&host) {
-                planned.extend(dead.within(time.clone()).map(|time| (host, time)));
+                let grace = (GRACE.as_millis() as u64).saturating_sub(slack);
+                let with_grace =
+                    |own: Range<u64>| own.start..own.end.saturating_add(grace).min(time.end);
+                planned.extend(dead.within(time.clone()).map(|own| (host, with_grace(own))));
             }
         }
     }
-    let planned = by_host(planned.into_iter());
+    let behind = cuts::hosts_behind(fleet, planned.iter().map(|own| own.0));
+    let never = TimeSet::default();
+    let planned = by_host(planned.into_iter().flat_map(|(parent, time)| {
+        let outages = behind[&parent]
+            .iter()
+            .map(|host| dead.get(host).unwrap_or(&never));
+        let cuts = cuts::mostly_down(outages, time);
+        cuts.into_iter().map(move |time| (parent, time))
+    }));
     for (&host, dead) in &dead {
         for time in dead.within(0..u64::MAX) {
             for part in cut_off(host, time, &planned, fleet) {

@@ -281,3 +281,25 @@ fn timed_window_of_a_parent_covers_its_hosts_but_a_known_dead_parent_covers_none
     assert_eq!(with("2026-01-31T03:40:00Z"), ["03:40 4"]);
     assert_eq!(with("each host is up"), ["03:10 3"]);
 }
+
+#[test]
+fn window_of_a_parent_covers_hosts_that_return_late_but_no_lone_death() {
+    let window = ",lab/tor,,,\"maintenance begins, until 2026-01-31T03:40:00Z: fan\"";
+    let lone = [
+        (0, window),
+        (1, "lab,tor,up,dead"),
+        (10, "rack,198.18.2.1,up,dead"),
+        (20, "lab,tor,dead,up"),
+        (21, "rack,198.18.2.1,dead,up"),
+    ];
+    assert_eq!(notified(&events(&lone)), ["03:11 1"]);
+    let mut all = lone.to_vec();
+    all.extend([
+        (10, "rack,198.18.2.2,up,dead"),
+        (10, "rack,198.18.2.3,up,dead"),
+        (21, "rack,198.18.2.2,dead,up"),
+        (21, "rack,198.18.2.3,dead,up"),
+    ]);
+    all.sort_unstable();
+    assert_eq!(notified(&events(&all)), [""; 0]);
+}

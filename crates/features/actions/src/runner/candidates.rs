@@ -1,7 +1,7 @@
 //! Finds the targets and services that a rule with `trigger: verdicts` may act on.
 
 use heartprobe_fleet::{Fleet, ServiceId};
-use heartprobe_live::{events::Subject, overview::Overview};
+use heartprobe_live::{events::Subject, overview::Overview, parent_windows::ParentWindows};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::State;
 use probe_common::index::{ServiceIndex, TargetIndex};
@@ -15,6 +15,7 @@ pub struct Match {
     index: SubjectIndex,
     reason: ReportedState,
     since: Moment,
+    /// Whether its own window or that of a parent covers it.
     in_maintenance: bool,
     /// See [`Observation::is_enough`].
     pub is_observed: bool,
@@ -75,6 +76,7 @@ impl RuleView<'_> {
             while covered.next_if(|&next| next < index).is_some() {}
             covered.peek() == Some(&index)
         });
+        let parents = ParentWindows::of(overview);
         targets.into_iter().filter_map(move |index| {
             let verdict = overview.verdict(index);
             let (state, is_lossy) = (verdict.state(), lossy.binary_search(&index).is_ok());
@@ -83,7 +85,7 @@ impl RuleView<'_> {
                 index: SubjectIndex::Target(index),
                 reason: rule.reason(state, is_lossy, in_maintenance)?,
                 since: verdict.since(),
-                in_maintenance,
+                in_maintenance: in_maintenance || parents.cover(overview, index),
                 is_observed: self.observation.is_enough(index, None, state, self.now),
             })
         })
@@ -92,6 +94,7 @@ impl RuleView<'_> {
     fn matching_services(&self) -> impl Iterator<Item = Match> {
         let (overview, fleet) = (self.overview, &self.overview.fleet);
         let windows = overview.own.live.maintenance.current();
+        let parents = ParentWindows::of(overview);
         self.coverage.services.iter().filter_map(move |&index| {
             let (verdict, service) = (overview.service_verdict(index), fleet.service(index)?);
             let (state, target) = (verdict.state(), service.target);
@@ -109,7 +112,7 @@ impl RuleView<'_> {
                 index: SubjectIndex::Service(index),
                 reason: self.rule.reason(state, false, in_maintenance)?,
                 since: verdict.since(),
-                in_maintenance,
+                in_maintenance: in_maintenance || parents.cover(overview, target),
                 is_observed: self
                     .observation
                     .is_enough(target, Some(service), state, self.now),

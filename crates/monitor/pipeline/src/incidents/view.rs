@@ -15,7 +15,11 @@ use heartprobe_incidents::{
     ServiceFault, SharedMembers, Symptom,
 };
 use heartprobe_live::{
-    maintenance::MaintenanceWindows, overview::Overview, snapshot::Live, verdicts::Verdict,
+    maintenance::MaintenanceWindows,
+    overview::Overview,
+    parent_windows::{ParentWindows, is_down_as_planned},
+    snapshot::Live,
+    verdicts::Verdict,
 };
 use heartprobe_verdicts::{cause::Cause, verdict::State};
 use probe_common::index::TargetIndex;
@@ -41,6 +45,7 @@ pub struct LiveView<'a> {
     unwatched: &'a Unwatched,
     outages: Arc<OutageBoard>,
     windows: MaintenanceWindows,
+    parent_windows: ParentWindows,
     flapping: HashSet<TargetIndex>,
     disputed: HashSet<TargetIndex>,
     /// See [`FleetView::changed`].
@@ -77,6 +82,7 @@ impl<'a> LiveView<'a> {
             has_older_peer: false,
             outages: live.extensions.board(),
             windows: live.maintenance.current(),
+            parent_windows: ParentWindows::of(&overview),
             overview,
             live,
             gray,
@@ -119,13 +125,7 @@ impl<'a> LiveView<'a> {
                 return Cut::None;
             };
             match self.overview.verdict(parent).state() {
-                // A switch that is known dead may only ignore pings, so it covers no host.
-                State::Dead
-                    if (self.overview.maintenance.get(&parent))
-                        .is_some_and(|window| !window.is_until_up()) =>
-                {
-                    Cut::Maintenance
-                }
+                _ if is_down_as_planned(&self.overview, parent) => Cut::Maintenance,
                 State::Dead => Cut::Outage,
                 State::Unknown => self.cut(parent),
                 _ => Cut::None,
@@ -303,15 +303,21 @@ impl FleetView for LiveView<'_> {
             return HostCondition::Maintenance;
         };
         let verdict = self.overview.verdict(host);
+        if !verdict.state().is_up() && self.parent_windows.cover(&self.overview, host) {
+            return HostCondition::Maintenance;
+        }
         let of = |kind, verdict| HostCondition::Symptom(self.symptom(kind, verdict));
         match verdict.state() {
             State::Dead => of(IncidentKind::Down, Some(verdict)),
             State::Unknown => match (self.cut(host), verdict.bare_cause()) {
-                (Cut::Maintenance, _) => HostCondition::Maintenance,
+                // The next pings show whether its neighbours are cut off too.
+                (Cut::Maintenance, _) if self.age(verdict) < self.parent_windows.detection => {
+                    HostCondition::Silent
+                }
                 _ if target.address.is_none() && fleet.class_of(target).needs_address() => {
                     self.unwatched(Symptom::UNRESOLVED, verdict)
                 }
-                (Cut::Outage, _) | (_, Cause::MassFailure(_)) => {
+                (Cut::Outage | Cut::Maintenance, _) | (_, Cause::MassFailure(_)) => {
                     of(IncidentKind::Down, Some(verdict))
                 }
                 // The others know the host by another name, and page for it.

@@ -1,0 +1,64 @@
+//! When a parent had cut off its hosts, for reports and replays. This approximates
+//! [`heartprobe_live::parent_windows`]. The history records no parents, so today's apply.
+
+use std::{collections::HashMap, ops::Range};
+
+use heartprobe_fleet::Fleet;
+use heartprobe_live::parent_windows::GRACE;
+use heartprobe_time::time_set::TimeSet;
+use probe_common::index::TargetIndex;
+
+/// Returns for each of these parents the hosts whose only path leads through it. One of a
+/// redundant pair may have none, and then gets the hosts that it shares.
+pub fn hosts_behind(
+    fleet: &Fleet,
+    parents: impl Iterator<Item = TargetIndex>,
+) -> HashMap<TargetIndex, Vec<TargetIndex>> {
+    let mut behind: HashMap<_, _> = parents.map(|parent| (parent, Vec::new())).collect();
+    if behind.is_empty() {
+        return behind;
+    }
+    let mut shared = behind.clone();
+    for (host, mut target) in fleet.iter().filter(|&(host, _)| fleet.judges(host)) {
+        while let &[Some(parent)] = fleet.parents(target.class)
+            && let Some(above) = fleet.target(parent)
+        {
+            behind.entry(parent).and_modify(|hosts| hosts.push(host));
+            target = above;
+        }
+        for &parent in fleet.parents(target.class).iter().flatten() {
+            shared.entry(parent).and_modify(|hosts| hosts.push(host));
+        }
+    }
+    shared.retain(|parent, _| behind[parent].is_empty());
+    behind.extend(shared);
+    behind
+}
+
+/// Returns the parts of `time` in which most hosts had an outage, with a minute on both sides for
+/// the first and the last verdicts. Without hosts, that is all of `time`. Times are in ms.
+pub fn mostly_down<'a>(
+    outages: impl Iterator<Item = &'a TimeSet>,
+    time: Range<u64>,
+) -> Vec<Range<u64>> {
+    let (mut hosts, mut changes) = (0, Vec::new());
+    let margin = GRACE.as_millis() as u64;
+    // A host that was down long before, and stayed so, says nothing about its parent.
+    let all_along = time.start.saturating_sub(margin)..time.end;
+    for own in outages.filter(|own| own.gaps_within(all_along.clone()).next().is_some()) {
+        hosts += 1;
+        let own = own.within(time.clone());
+        changes.extend(own.flat_map(|outage| [(outage.start, 1), (outage.end, -1)]));
+    }
+    if hosts == 0 {
+        return vec![time];
+    }
+    changes.sort_unstable();
+    let mut down = 0;
+    let periods = changes.windows(2).filter_map(|pair| {
+        down += pair[0].1;
+        (2 * down > hosts)
+            .then(|| pair[0].0.saturating_sub(margin)..pair[1].0.saturating_add(margin))
+    });
+    periods.collect::<TimeSet>().within(time).collect()
+}

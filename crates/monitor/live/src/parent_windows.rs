@@ -1,0 +1,235 @@
+//! Which hosts the maintenance of a parent covers.
+//!
+//! A parent in a timed window has *cut off* its hosts while it is down and most of them are silent.
+//! If most of them answer, the parent only ignores pings, and a silent host has died by itself.
+//!
+//! The cover outlasts the cut by [`GRACE`], because a switch can answer before it forwards, and its
+//! hosts return one by one.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use arc_swap::ArcSwap;
+use heartprobe_time::Moment;
+use heartprobe_verdicts::verdict::State;
+use probe_common::index::{ClassIndex, TargetIndex};
+
+use crate::{overview::Overview, verdicts::Verdict};
+
+/// For how long a window still covers hosts after their parent has returned.
+pub const GRACE: Duration = Duration::from_mins(1);
+
+#[derive(Clone, Copy, Debug)]
+struct Cut {
+    last_seen: Moment,
+    /// When it first ended. A switch may reboot twice.
+    first_end: Option<Moment>,
+    is_over: bool,
+}
+
+impl Cut {
+    /// A host that was dead before the cut keeps its incident and its actions.
+    fn explains(self, verdict: Verdict) -> bool {
+        let is_new = verdict.since() >= self.first_end.unwrap_or(self.last_seen);
+        match verdict.state() {
+            State::Unknown => true,
+            State::Dead => is_new,
+            _ => is_new && self.is_over,
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+struct Cuts {
+    /// By the keys of their parents.
+    recent: BTreeMap<u64, Cut>,
+    detection: Duration,
+}
+
+/// The recent cuts. The thread of incidents updates this board.
+#[derive(Debug, Default)]
+pub struct CutBoard(ArcSwap<Cuts>);
+
+impl CutBoard {
+    /// Follows the verdicts at `now`. Returns whether a cover has ended.
+    pub fn update(&self, overview: &Overview<'_>, now: Moment) -> bool {
+        let (before, fleet) = (self.0.load(), &overview.fleet);
+        let mut cuts = before.recent.clone();
+        cuts.retain(|_, cut| now < cut.last_seen + GRACE);
+        for cut in cuts.values_mut() {
+            cut.is_over = true;
+        }
+        let has_ended = cuts.len() < before.recent.len();
+        let (parents, detection) = cutting_parents(overview);
+        for parent in parents.into_iter().filter_map(|own| fleet.target(own)) {
+            let key = fleet.key_of(parent);
+            let cut = Cut {
+                last_seen: now,
+                first_end: cuts.get(&key).and_then(|cut| cut.first_end),
+                is_over: false,
+            };
+            cuts.insert(key, cut);
+        }
+        for cut in cuts.values_mut().filter(|cut| cut.is_over) {
+            cut.first_end.get_or_insert(cut.last_seen);
+        }
+        self.0.store(
+            Cuts {
+                recent: cuts,
+                detection,
+            }
+            .into(),
+        );
+        has_ended
+    }
+}
+
+/// The parents whose windows cover hosts in one overview.
+#[derive(Debug)]
+pub struct ParentWindows {
+    cuts: BTreeMap<TargetIndex, Cut>,
+    /// How long the slowest hosts behind a parent that is down as planned take to show a cut.
+    pub detection: Duration,
+}
+
+impl ParentWindows {
+    /// Reads the [`CutBoard`].
+    pub fn of(overview: &Overview<'_>) -> Self {
+        let cuts = overview
+            .own
+            .live
+            .extensions
+            .board::<CutBoard>()
+            .0
+            .load_full();
+        let found = cuts.recent.iter().filter_map(|(&key, &cut)| {
+            let parent = overview.fleet.find_key(key)?;
+            has_timed_window(overview, parent).then_some((parent, cut))
+        });
+        Self {
+            cuts: found.collect(),
+            detection: cuts.detection,
+        }
+    }
+
+    /// Returns whether work on its parents explains the verdict on a host.
+    pub fn cover(&self, overview: &Overview<'_>, host: TargetIndex) -> bool {
+        !self.cuts.is_empty() && self.explain(overview, host, overview.verdict(host))
+    }
+
+    fn explain(&self, overview: &Overview<'_>, host: TargetIndex, verdict: Verdict) -> bool {
+        let fleet = &overview.fleet;
+        let parents = fleet
+            .target(host)
+            .map_or(&[][..], |own| fleet.parents(own.class));
+        let explains = |parent| {
+            self.cuts
+                .get(&parent)
+                .is_some_and(|cut| cut.explains(verdict))
+                || self.explain(overview, parent, verdict)
+                    && (overview.verdict(parent).state() != State::Dead
+                        || self.cover(overview, parent))
+        };
+        !parents.is_empty() && parents.iter().all(|parent| parent.is_some_and(explains))
+    }
+}
+
+/// A parent that is known dead may stay so for months, so it covers no host.
+fn has_timed_window(overview: &Overview<'_>, parent: TargetIndex) -> bool {
+    let window = overview.maintenance.get(&parent);
+    window.is_some_and(|window| !window.is_until_up())
+}
+
+/// Returns whether a parent is down during a timed window of its own.
+pub fn is_down_as_planned(overview: &Overview<'_>, parent: TargetIndex) -> bool {
+    (overview.verdict(parent).state() == State::Dead || overview.is_behind_dead_parent(parent))
+        && has_timed_window(overview, parent)
+}
+
+/// The verdicts on the hosts behind a parent.
+#[derive(Clone, Default)]
+struct Tally {
+    silent_since: Vec<Moment>,
+    others: usize,
+}
+
+impl Tally {
+    /// Hosts that fell silent long before the last one, such as unused addresses, do not count.
+    fn is_mostly_silent(&self) -> bool {
+        let silent = self.silent_since.iter().copied();
+        let last = silent.clone().max();
+        self.others == 0
+            || silent.filter(|&since| Some(since + GRACE) >= last).count() > self.others
+    }
+}
+
+/// Returns the parents that have cut off their hosts, and [`ParentWindows::detection`].
+fn cutting_parents(overview: &Overview<'_>) -> (Vec<TargetIndex>, Duration) {
+    let (fleet, mut known, mut detection) = (&overview.fleet, BTreeMap::new(), Duration::ZERO);
+    let blocked: Vec<_> = (0..fleet.classes.len())
+        .take_while(|_| !overview.maintenance.is_empty())
+        .map(|class| blockers(overview, ClassIndex(class as u16), &mut known))
+        .collect();
+    if blocked.iter().all(BTreeSet::is_empty) {
+        return (Vec::new(), detection);
+    }
+    let mut by_class = vec![Tally::default(); blocked.len()];
+    for (host, target) in fleet
+        .iter()
+        .filter(|(_, own)| !blocked[own.class.get()].is_empty())
+    {
+        let (tally, verdict) = (&mut by_class[target.class.get()], overview.verdict(host));
+        match verdict.state() {
+            // A host is dead only if it was silent while its parent answered.
+            State::Dead => {}
+            State::Critical | State::Unknown => tally.silent_since.push(verdict.since()),
+            _ => tally.others += usize::from(fleet.judges(host)),
+        }
+    }
+    let mut by_parent = BTreeMap::<_, Tally>::new();
+    for ((parents, own), class) in blocked.iter().zip(by_class).zip(&fleet.classes) {
+        for &parent in parents {
+            let tally = by_parent.entry(parent).or_default();
+            tally.silent_since.extend(&own.silent_since);
+            tally.others += own.others;
+            let pings = u32::from(class.policy.critical_after).max(2);
+            detection = detection.max(class.time_to_miss(pings));
+        }
+    }
+    by_parent.retain(|_, tally| tally.is_mostly_silent());
+    (by_parent.into_keys().collect(), detection)
+}
+
+/// Returns the ancestors of a class that are down as planned, unless a path leads around them.
+/// Hosts with a second uplink say nothing about the first. `known` caches the results.
+fn blockers(
+    overview: &Overview<'_>,
+    class: ClassIndex,
+    known: &mut BTreeMap<usize, BTreeSet<TargetIndex>>,
+) -> BTreeSet<TargetIndex> {
+    let (fleet, mut all) = (&overview.fleet, BTreeSet::new());
+    for &parent in fleet.parents(class) {
+        let Some(above) = parent.and_then(|own| Some(fleet.target(own)?.class)) else {
+            return BTreeSet::new();
+        };
+        if !known.contains_key(&above.get()) {
+            let found = blockers(overview, above, known);
+            known.insert(above.get(), found);
+        }
+        let further = &known[&above.get()];
+        if parent.is_some_and(|own| overview.verdict(own).state().is_up()) {
+            return further.clone();
+        }
+        let own = parent.filter(|&own| is_down_as_planned(overview, own));
+        if own.is_none() && further.is_empty() {
+            return BTreeSet::new();
+        }
+        all.extend(own.iter().chain(further));
+    }
+    all
+}
+
+#[cfg(test)]
+mod tests;
