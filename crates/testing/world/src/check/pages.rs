@@ -3,7 +3,7 @@
 use super::{
     DETECTION, Promise, Violation,
     alerts::Alert,
-    truth::{Truth, before},
+    truth::{Truth, before, mostly_behind},
 };
 use crate::{
     fleet::{SWITCHES, Set, with_children},
@@ -43,7 +43,8 @@ fn accused(truth: &Truth<'_>, alert: &Alert<'_>) -> Set {
         } else {
             0
         };
-        let behind = with_children(own.in_maintenance & own.dead) & !own.maybe_unwatched;
+        let cutting = own.dead & mostly_behind(own.dead & own.listed_everywhere);
+        let behind = with_children(own.in_maintenance & cutting) & !own.maybe_unwatched;
         (own.in_maintenance | behind & !alone) & !absent
     });
     // The hosts of an elastic group page only as a group.

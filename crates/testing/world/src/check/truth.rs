@@ -58,7 +58,7 @@ pub struct Facts {
     pub unrecognised: Set,
     /// The hosts that the monitors have seen at work, and can still recognise.
     pub known: Set,
-    /// The hosts in maintenance, or behind a switch that is both in maintenance and silent.
+    /// The hosts in maintenance, or behind a switch whose window may cover them.
     pub excused: Set,
     /// The hosts whose window every monitor must know, and must apply to them.
     pub in_maintenance: Set,
@@ -153,6 +153,13 @@ impl<'a> Truth<'a> {
                 }
             }
             truth.seconds[now as usize].known = known;
+            if facts.excused & *SWITCHES != 0 {
+                let cutting = truth.believed(now, MINUTE + DETECTION, |own| {
+                    mostly_behind(own.maybe_down | own.maybe_unwatched | !own.listed_everywhere)
+                        & own.maybe_down
+                });
+                truth.seconds[now as usize].excused |= with_children(facts.excused & cutting);
+            }
         }
         for event in scenario
             .events
@@ -223,6 +230,14 @@ impl<'a> Truth<'a> {
             watched.count() < proof as usize
         })
     }
+}
+
+/// Returns the switches that have most of their rack among these hosts.
+pub fn mostly_behind(hosts: Set) -> Set {
+    filter(*SWITCHES, |switch| {
+        let rack = with_children(1 << switch) & !*SWITCHES;
+        2 * (rack & hosts).count_ones() > rack.count_ones()
+    })
 }
 
 /// Returns the `length` seconds up to `time`.
@@ -310,8 +325,7 @@ fn facts(scenario: &Scenario, now: Seconds, recent: &[State]) -> Facts {
         listed_anywhere,
         listed_everywhere,
         moved: any(&|own| lists(own).moved),
-        excused: state.in_maintenance
-            | with_children(state.in_maintenance & (state.silent | votes.maybe_down)),
+        excused: state.in_maintenance,
         has_sound_majority,
         is_disturbed: sound != settings.all_monitors(),
         ..Facts::default()
