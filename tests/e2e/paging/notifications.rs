@@ -3,6 +3,7 @@
 
 mod clock;
 mod contract;
+mod excuses;
 mod sentences;
 mod sites;
 mod two_jobs;

@@ -8,7 +8,7 @@ use std::{
 };
 
 use heartprobe_fleet::{Fleet, matchers::LabelMatchers, selector};
-use heartprobe_live::maintenance::{Maintenance, MaintenanceWindow};
+use heartprobe_live::maintenance::{Maintenance, MaintenanceWindow, window_of_host};
 
 use crate::{
     board::JobBoard,
@@ -63,7 +63,9 @@ pub(crate) fn apply(board: &JobBoard, maintenance: &Maintenance, fleet: &Arc<Fle
             return None;
         }
         let targets = job.targets(fleet);
-        let of_host = targets.iter().filter_map(|target| hosts.get(target));
+        let of_host = targets
+            .iter()
+            .filter_map(|&target| window_of_host(&hosts, target));
         let matching = selectors
             .iter()
             .filter(|(selector, _)| selector.matches(job, fleet));

@@ -37,6 +37,16 @@ pub type MaintenanceWindows = Arc<[Arc<MaintenanceWindow>]>;
 /// The targets in maintenance, each with the window that ends last.
 pub type TargetsInMaintenance = HashMap<TargetIndex, Arc<MaintenanceWindow>>;
 
+/// Returns the window that covers a whole host. One for a known dead service excuses nothing else.
+pub fn window_of_host(
+    targets: &TargetsInMaintenance,
+    host: TargetIndex,
+) -> Option<&Arc<MaintenanceWindow>> {
+    targets
+        .get(&host)
+        .filter(|window| window.service().is_none())
+}
+
 /// An operator's latest decision to hold or resume all actions. The later of two decisions wins.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Hold {

@@ -11,7 +11,9 @@ use heartprobe_incidents::{
     HostCondition, IncidentKind, IncidentSettings, Measurement, Symptom,
     loss::{self, LossFinder},
 };
-use heartprobe_live::{overview::Overview, readings::TargetReading, snapshot::Live};
+use heartprobe_live::{
+    maintenance::window_of_host, overview::Overview, readings::TargetReading, snapshot::Live,
+};
 use heartprobe_os::clock;
 use heartprobe_rows::{marks::union, path_quality::MtuStatus};
 use heartprobe_verdicts::{
@@ -215,7 +217,9 @@ fn is_evidence(reading: &TargetReading<'_>) -> bool {
     reading.class.pinged
         && reading.missed() < reading.class.policy.dead_after
         && !matches!(reading.opinion(), State::Dead | State::Unknown)
-        && reading.maintenance().is_none()
+        && reading
+            .maintenance()
+            .is_none_or(|window| window.service().is_some())
 }
 
 /// Returns the hosts of the whole fleet whose pings say nothing, among the `troubled` ones and those in maintenance.
@@ -224,9 +228,10 @@ fn without_evidence(overview: &Overview<'_>, troubled: &[TargetIndex]) -> Vec<Ta
     let silent = own
         .readings(Some(troubled))
         .filter(|reading| !is_evidence(reading));
+    let excused = own.maintenance.keys().copied();
     let hosts = silent
         .map(|reading| reading.index)
-        .chain(own.maintenance.keys().copied());
+        .chain(excused.filter(|&host| window_of_host(&own.maintenance, host).is_some()));
     hosts.filter_map(|host| overview.in_whole(host)).collect()
 }
 

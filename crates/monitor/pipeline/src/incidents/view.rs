@@ -15,7 +15,7 @@ use heartprobe_incidents::{
     ServiceFault, SharedMembers, Symptom,
 };
 use heartprobe_live::{
-    maintenance::MaintenanceWindows,
+    maintenance::{MaintenanceWindows, window_of_host},
     overview::Overview,
     parent_windows::{ParentWindows, is_down_as_planned},
     snapshot::Live,
@@ -294,12 +294,10 @@ impl FleetView for LiveView<'_> {
 
     fn condition(&self, host: TargetIndex) -> HostCondition {
         let fleet = &self.overview.fleet;
-        let Some(target) = fleet.target(host).filter(|_| {
-            self.overview
-                .maintenance
-                .get(&host)
-                .is_none_or(|window| window.service().is_some())
-        }) else {
+        let Some(target) = fleet
+            .target(host)
+            .filter(|_| window_of_host(&self.overview.maintenance, host).is_none())
+        else {
             return HostCondition::Maintenance;
         };
         let verdict = self.overview.verdict(host);

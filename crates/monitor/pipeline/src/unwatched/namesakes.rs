@@ -4,7 +4,10 @@ use std::{collections::BTreeSet, time::Duration};
 
 use heartprobe_cluster::faults::Faults;
 use heartprobe_fleet::Claim;
-use heartprobe_live::snapshot::{Live, Snapshot};
+use heartprobe_live::{
+    maintenance::window_of_host,
+    snapshot::{Live, Snapshot},
+};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::State;
 
@@ -43,7 +46,7 @@ fn describe(snapshot: &Snapshot<'_>, now: Moment) -> Option<String> {
             && sessions.state(number) == State::Unknown
             && (lacks_address || sessions.memory(number).is_none());
         (is_unheard || sessions.is_ambiguous(number, now))
-            && !snapshot.maintenance.contains_key(&service.target)
+            && window_of_host(&snapshot.maintenance, service.target).is_none()
     });
     let hosts = undecided.filter_map(|(_, service)| Some(fleet.id_of(fleet.host_of(service)?)));
     let hosts: BTreeSet<_> = hosts.collect();

@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 use heartprobe_cluster::faults::{FaultSource, Faults};
-use heartprobe_live::snapshot::{Live, Snapshot};
+use heartprobe_live::{
+    maintenance::window_of_host,
+    snapshot::{Live, Snapshot},
+};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::State;
 use probe_common::index::TargetIndex;
@@ -46,7 +49,7 @@ fn find(snapshot: &Snapshot<'_>) -> Vec<TargetIndex> {
     hosts.retain(|&host| {
         !checks[host].is_replaced()
             && snapshot.verdict(host).state() != State::Dead
-            && !snapshot.maintenance.contains_key(&host)
+            && window_of_host(&snapshot.maintenance, host).is_none()
     });
     hosts.sort_unstable();
     hosts.dedup();

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use heartprobe_cluster::faults::UNWATCHED_AFTER;
 use heartprobe_fleet::{Fleet, label_texts};
 use heartprobe_incidents::{Finding, IncidentKind, Severity, text};
-use heartprobe_live::{overview::Overview, snapshot::Live};
+use heartprobe_live::{maintenance::window_of_host, overview::Overview, snapshot::Live};
 use heartprobe_net::resolve::VanishedNames;
 use heartprobe_time::{Moment, nanos};
 use heartprobe_verdicts::verdict::State;
@@ -59,7 +59,7 @@ impl StaleAddresses {
         for &(host, since) in &self.hosts {
             let Some(target) = fleet
                 .target(host)
-                .filter(|_| !overview.maintenance.contains_key(&host))
+                .filter(|_| window_of_host(&overview.maintenance, host).is_none())
             else {
                 continue;
             };
