@@ -71,6 +71,7 @@ pub use self::{
     identity::Identity,
     index::Index,
     labels::{LabelSet, LabelSets},
+    name_search::NameSearch,
     namesakes::AmbiguousName,
     parents::is_own_parent,
     part::{GroupDigest, Part},

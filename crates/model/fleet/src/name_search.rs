@@ -9,7 +9,8 @@ use super::{
 
 /// Answers like [`Fleet::named`]. It indexes the names once the lookups have cost as much as that.
 #[derive(Debug)]
-pub(super) struct NameSearch<'a> {
+#[doc(hidden)]
+pub struct NameSearch<'a> {
     fleet: &'a Fleet,
     asked_groups: usize,
     /// The group of each target, by the [`key`] of the target's name.
