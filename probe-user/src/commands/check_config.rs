@@ -7,6 +7,7 @@ mod incidents;
 mod limits;
 mod names;
 mod network_cost;
+mod paging;
 mod series;
 mod targets;
 mod traffic;
@@ -172,6 +173,7 @@ impl fmt::Display for ConfigReport<'_> {
         self.detection(f, &hosts)?;
         false_deaths::write(f, config, &hosts)?;
         self.services(f, &hosts)?;
+        paging::write(f, config)?;
         self.unwatched(f, &hosts)?;
         writeln!(f)?;
         let targets = counted(config.targets.len(), "target");
