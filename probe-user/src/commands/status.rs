@@ -30,7 +30,7 @@ type StateCounts = BTreeMap<String, u64>;
 ///
 /// The exit status is that of a Nagios plugin: 0 if all are well, 1 if some are critical, 2 if some are dead or zombies, and 3 if
 /// some are unknown, if the monitor cannot judge or read a list of targets, or if there is no answer. Those in maintenance do not
-/// count. A job counts by the severity of its incident.
+/// count. A job, or a group with too few working hosts, counts by the severity of its incident.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   heartprobe status
@@ -111,6 +111,13 @@ impl PluginStatus {
             let mut groups = fleet.groups.iter();
             groups.any(|group| group.without_maintenance(state) != [0; 2])
         };
+        // Discovery may have dropped the dead hosts of a page.
+        let may_have_lost_hosts = fleet.groups.iter().any(|group| {
+            group
+                .targets
+                .keys()
+                .all(|state| state == State::Pending.name())
+        });
         // No verdict of a host shows these.
         let has_incident = |severity| {
             fleet.incidents.iter().any(|one| {
@@ -120,8 +127,13 @@ impl PluginStatus {
                         one.kind,
                         IncidentKind::Cluster | IncidentKind::Unwatched | IncidentKind::Unknown
                     );
+                let is_shortage = match &*one.rule {
+                    "min_up" | "none_up" => true,
+                    "restarts" | "never_answered" => false,
+                    _ => one.kind == IncidentKind::Down && may_have_lost_hosts,
+                };
                 (matches!(one.kind, IncidentKind::Job | IncidentKind::Certificate)
-                    || is_remote && one.until.is_none())
+                    || (is_remote || is_shortage) && one.until.is_none())
                     && one.severity == severity
             })
         };
