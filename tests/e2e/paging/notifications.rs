@@ -4,6 +4,7 @@
 mod clock;
 mod contract;
 mod excuses;
+mod groups;
 mod sentences;
 mod sites;
 mod two_jobs;

@@ -10,15 +10,18 @@
 //! | 4. [`grouping`] | Which open incident covers them, or which scope do they share? |
 //! | 5. [`life_cycle`] | What opens, continues and ends? |
 //!
-//! **A deadline is set** by `Deadlines::deadline` in `due/deadlines.rs`, and that of a whole group
-//! by `Groups::count` in `due/groups.rs`. An allowance from `clocks/host.rs` can delay a host.
+//! **A deadline is set** by `Deadlines::deadline` and `shared_deadline` in `due/deadlines.rs`, and
+//! that of a whole group by `Groups::deadline` in `due/groups.rs`. A host first waits for its
+//! allowance from `clocks/host.rs`, and for the other verdicts: `end_of` in `due/gathering.rs`.
 //!
 //! **A scope is chosen** by `find` in `grouping/scopes.rs`, or by `of_domains` there if a whole
-//! failure domain is due. `grouping/placement.rs` replaces the scope beyond `max_open`.
+//! failure domain is due. Lone hosts and backoffs get theirs in `grouping/outages.rs`, and groups
+//! in `grouping/whole_groups.rs`. `grouping/placement.rs` replaces the scope beyond `max_open`.
 //!
-//! **An alert ends** in `Ledger::publish` in `life_cycle/ledger.rs`, once `refresh` in
-//! `life_cycle/recovery.rs` has dropped its last member. `life_cycle/status.rs` says which members
-//! are well. `Ledger::hear_peers` ends the alerts that another monitor has ended.
+//! **An alert ends** in `Ledger::publish` in `life_cycle/ledger.rs`, once it has no member.
+//! `refresh` in `life_cycle/recovery.rs` drops the members that `life_cycle/status.rs` or
+//! `life_cycle/group_alerts.rs` calls well, and `life_cycle/members.rs` those that move to another
+//! incident. `Ledger::hear_peers` ends the alerts that another monitor has ended.
 //!
 //! A stage changes only its own state, and imports no later stage. What a later stage knows, such
 //! as the open incidents, comes back as an argument made of [`values`].

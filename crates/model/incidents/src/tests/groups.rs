@@ -2,14 +2,17 @@
 
 use std::{sync::Arc, time::Duration};
 
-use heartprobe_fleet::{Fleet, MinUp, Name};
+use heartprobe_fleet::{Class, Fleet, Group, MinUp, Name};
+use probe_common::index::ClassIndex;
 
 use super::{
-    fleet::rack,
+    fleet::{fleet, rack},
     messy::{DAY, MINUTE, Trial},
     paging::{pages, with_ldap},
     routine::{changed, with_incident_after, without},
+    world::World,
 };
+use crate::{IncidentKind, IncidentSettings};
 
 fn elastic(hosts: u32) -> Arc<Fleet> {
     changed(&with_ldap(0..30), |fleet| {
@@ -186,4 +189,172 @@ fn new_host_at_the_address_of_another_groups_dead_host_gets_its_time_to_boot() {
         trial.fail([0], None, 2 * MINUTE + gap - 10, Some(3 * MINUTE));
         assert_eq!(pages(&mut trial).len(), expected, "after {gap} s");
     }
+}
+
+/// Divides a fleet evenly into the groups `g0`, `g1` and so on.
+fn in_groups(hosts: u32, groups: u32, min_up: Option<u32>) -> Arc<Fleet> {
+    changed(&fleet(hosts, false), |fleet| {
+        let min_up = min_up.map(|hosts| MinUp {
+            hosts,
+            after: Duration::ZERO,
+        });
+        fleet.groups = (0..groups)
+            .map(|own| Group {
+                min_up,
+                ..Group::named(&format!("g{own}"))
+            })
+            .collect();
+        fleet.classes = (0..groups)
+            .map(|group| Class {
+                group,
+                ..Class::default()
+            })
+            .collect();
+        for (host, target) in (0..).zip(fleet.targets.iter_mut().flatten()) {
+            target.class = ClassIndex((host / (hosts / groups)) as u16);
+        }
+    })
+}
+
+#[test]
+fn last_hosts_of_an_elastic_group_page_at_once() {
+    let mut trial = Trial::new(&elastic(1));
+    trial.kill(0..29, MINUTE);
+    // Two lost pings of the last host do not end the excuse of the others.
+    trial.fail([29], None, 10 * MINUTE, Some(9));
+    trial.kill([29], 60 * MINUTE);
+    assert_eq!(pages(&mut trial), ["60 last_host target=ldap/29"]);
+    assert_eq!(
+        trial.opened[0].1.headline.tally,
+        "now 30 of 30 down in ldap"
+    );
+}
+
+#[test]
+fn page_of_an_elastic_group_ends_once_enough_hosts_are_back() {
+    for (back, open) in [(9, 1), (10, 0)] {
+        let mut trial = Trial::new(&elastic(10));
+        trial.fail(0..back, None, MINUTE, Some(10 * MINUTE));
+        trial.kill(back..30, MINUTE);
+        assert_eq!(pages(&mut trial), ["1 half group=ldap"]);
+        assert_eq!(trial.replay.open().len(), open);
+    }
+}
+
+#[test]
+fn loss_in_an_elastic_group_counts_if_it_is_shared_or_leaves_too_few() {
+    for (min_up, lossy, expected) in [
+        (10, 30, "group=ldap"),
+        (10, 1, ""),
+        (30, 1, "target=ldap/0"),
+        (0, 30, ""),
+    ] {
+        let mut world = World::new(elastic(min_up), 3);
+        world.run(30);
+        world.harm(0..lossy, IncidentKind::Loss);
+        world.run(60);
+        assert_eq!(
+            [world.paged().concat(), world.open().concat()],
+            [expected; 2]
+        );
+    }
+}
+
+#[test]
+fn max_open_limits_the_pages_of_groups() {
+    let settings = IncidentSettings {
+        max_open: 3,
+        ..IncidentSettings::default()
+    };
+    let mut trial = Trial::with(&in_groups(40, 20, Some(2)), settings);
+    for group in 0..8 {
+        trial.kill([2 * group], MINUTE + 20 * u64::from(group));
+    }
+    let open = trial.run_until(DAY).replay.open();
+    let scopes: Vec<_> = open.iter().map(|own| own.headline.scope_text()).collect();
+    assert_eq!(scopes, ["group=g0", "group=g1", "group=g2", "group=*"]);
+    assert!(
+        open[3].summary.contains("in g3, g4, g5, g6 and g7"),
+        "{}",
+        open[3].summary
+    );
+}
+
+#[test]
+fn groups_that_left_healthy_share_no_page_with_one_that_failed() {
+    let fleet = with_incident_after(&in_groups(40, 4, None), 5 * MINUTE);
+    let mut trial = Trial::new(&fleet);
+    trial.kill([0], MINUTE);
+    trial
+        .run_until(2 * MINUTE)
+        .replay
+        .set_fleet(&without(&fleet, 0..30));
+    let opened = trial.run_until(DAY).opened.iter();
+    let opened: Vec<_> = opened
+        .map(|(_, own)| (own.groups.len(), own.headline.is_scaled_to_zero()))
+        .collect();
+    assert_eq!(opened, [(1, false), (2, true)]);
+}
+
+#[test]
+fn shared_page_continues_after_a_restart_and_covers_no_group_after_a_rollback() {
+    let mut world = World::new(in_groups(40, 20, Some(2)), 1);
+    world.run(30);
+    world.kill([0, 2, 4]);
+    world.run(40);
+    let saved = serde_json::to_value(world.monitors[0].tracker.save()).unwrap();
+    assert_eq!(
+        saved["open"][0]["incident"]["groups"],
+        serde_json::json!([])
+    );
+    world.restart(0, true);
+    world.run(40);
+    assert_eq!(world.paged(), ["group=*"]);
+    assert_eq!(world.monitors[0].tracker.open()[0].groups.len(), 3);
+}
+
+#[test]
+fn groups_of_a_dead_site_are_not_examined_again() {
+    let mut world = World::new(in_groups(80, 20, None), 1);
+    world.kill(0..40);
+    world.run(6 * MINUTE);
+    assert!(world.hosts.window_lookups.take() > 0);
+    world.kill([70]);
+    world.run(MINUTE);
+    assert_eq!(world.hosts.window_lookups.get(), 0);
+}
+
+#[test]
+fn older_peers_get_an_unlisted_member_while_elastic_hosts_are_down() {
+    let mut world = World::new(elastic(1), 1);
+    let unlisted = |world: &mut World| {
+        world.run(30);
+        let (_, members) = world.monitors[0]
+            .tracker
+            .share()
+            .members
+            .pop_first()
+            .unwrap();
+        members
+            .affected
+            .iter()
+            .filter(|own| world.hosts.fleet.find_key(own.0).is_none())
+            .count()
+    };
+    world.kill(0..100);
+    assert_eq!(unlisted(&mut world), 1);
+    world.heal(30..100);
+    assert_eq!(unlisted(&mut world), 1);
+    world.heal(0..30);
+    assert_eq!(unlisted(&mut world), 0);
+}
+
+#[test]
+fn group_that_only_restarts_a_host_is_not_taken_along() {
+    let mut trial = Trial::new(&changed(&in_groups(4, 2, Some(2)), |fleet| {
+        fleet.groups[1].min_up.as_mut().unwrap().after = Duration::from_mins(1);
+    }));
+    trial.kill([0], 10 * MINUTE);
+    trial.fail([2], None, 10 * MINUTE, Some(40));
+    assert_eq!(pages(&mut trial), ["10 min_up group=g0"]);
 }

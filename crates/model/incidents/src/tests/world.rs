@@ -1,6 +1,7 @@
 //! Hosts that fail, and monitors that track them, in virtual time. The rules are checked at every step.
 
 use std::{
+    cell::Cell,
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
     time::Duration,
@@ -33,6 +34,8 @@ pub struct Hosts {
     pub maintenance: BTreeSet<u32>,
     /// By how much the numbers of targets differ from their names: a reload may renumber them.
     shift: u32,
+    /// How often monitors have asked for the maintenance of a group or a removed host.
+    pub window_lookups: Cell<u32>,
 }
 
 impl Hosts {
@@ -122,6 +125,11 @@ impl FleetView for View<'_> {
             .contains(&fleet.key_of(fleet.target(host).unwrap()))
     }
 
+    fn excuses(&self, _: u64, _: &BTreeMap<String, String>) -> bool {
+        self.hosts.window_lookups.update(|count| count + 1);
+        false
+    }
+
     fn cause(&self, _: TargetIndex) -> Option<Cause> {
         Some(Cause::Missed(3))
     }
@@ -202,6 +210,7 @@ impl World {
                 faults: BTreeMap::new(),
                 maintenance: BTreeSet::new(),
                 shift: 0,
+                window_lookups: Cell::new(0),
             },
             monitors: (0..monitors).map(monitor).collect(),
             settings: IncidentSettings {
@@ -460,6 +469,14 @@ impl World {
         let backoff = self.hosts.fleet.classes[0].incident_backoff.as_millis() as u64;
         let limit = backoff + INTERVAL + if is_alone { 1_500 } else { 3_500 };
         for (host, &(kind, since)) in &self.symptoms {
+            // Rule 1 does not hold for the hosts of elastic groups.
+            let (fleet, index) = (&self.hosts.fleet, self.hosts.index(*host));
+            if fleet
+                .target(index)
+                .is_some_and(|own| fleet.group_of(own).min_up.is_some())
+            {
+                continue;
+            }
             let kinds = incidents_of.get(host).map_or(&[][..], |kinds| kinds);
             let is_explained =
                 kinds.iter().any(|&own| own <= kind) || !kind.is_outage() && time < self.echo_until;

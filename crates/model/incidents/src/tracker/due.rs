@@ -3,15 +3,18 @@
 //! [`Due`] keeps the hosts that are [`waiting`] for an incident, their [`deadlines`], the
 //! [`census`] of their [`standing`], and the clocks of the [`groups`]. The functions in [`rules`],
 //! [`emergencies`], [`shortages`] and [`unprobed`] read that as [`facts`], and return who is due.
+//! [`elastic`] says which hosts `min_up` excuses.
 
 pub mod census;
 pub mod deadlines;
 pub mod departures;
+pub mod elastic;
 pub mod emergencies;
 pub mod facts;
 mod flaps;
 mod gathering;
 pub mod groups;
+mod headcount;
 pub mod paging;
 mod restarts;
 pub mod rules;
@@ -101,7 +104,7 @@ impl Due {
                 .is_some()
         };
         self.deadlines.retain_groups(exists);
-        self.groups.times.retain(|group, _| exists(group));
+        self.groups.follow_fleet(known, &self.census);
         for &(host, _, boot) in &known.inventory.unjudged {
             let is_booting = !boot.is_zero();
             self.count(known, host, Occasion::Listed { is_booting }, clock);
@@ -133,6 +136,24 @@ impl Due {
         self.note_change(clock);
     }
 
+    /// Returns the hosts that have just lost or regained the excuse of `min_up`.
+    pub fn take_turned(&mut self) -> Vec<TargetIndex> {
+        let groups = std::mem::take(&mut self.groups.turned);
+        let hosts = self
+            .waiting
+            .hosts
+            .keys()
+            .copied()
+            .take_while(|_| !groups.is_empty());
+        hosts
+            .filter(|&host| {
+                self.census
+                    .group_of(host)
+                    .is_some_and(|own| groups.contains(&own))
+            })
+            .collect()
+    }
+
     fn update_host(
         &mut self,
         known: KnownHosts<'_>,
@@ -147,12 +168,11 @@ impl Due {
         let is_elastic = known.is_elastic(host);
         let condition = state.map_or(&HostCondition::Well, |own| &own.condition);
         let topic = Topic::of_condition(condition);
-        let is_out = topic.as_ref().is_some_and(|own| own.kind.is_outage());
+        let is_heeded = topic
+            .as_ref()
+            .is_some_and(|own| !is_elastic || elastic::heeds(fleet, host, own.kind));
         let is_explained = matches!(claim, Some((Claim::Explains, _)));
-        match topic
-            .zip(state)
-            .filter(|_| !is_explained && (is_out || !is_elastic))
-        {
+        match topic.zip(state).filter(|_| !is_explained && is_heeded) {
             Some((topic, state)) => self.waiting.note(host, topic, state, clock),
             None => self.waiting.remove(fleet, host, clock),
         }
@@ -160,7 +180,15 @@ impl Due {
             own.need = Need::StillDown;
         }
         if let Some(own) = self.waiting.hosts.get_mut(&host).filter(|_| is_elastic) {
-            own.need = Need::Elastic;
+            let is_excused = match own.need {
+                _ if !own.topic.kind.is_outage() => true,
+                Need::NeverAnswered => true,
+                Need::StillDown => !self.groups.elastic.is_short(group_of(fleet, host)),
+                _ => self.groups.elastic.excuses(known, host),
+            };
+            if is_excused {
+                (own.need, own.shared) = (Need::Elastic, None);
+            }
         }
         let history = known.history(host);
 
@@ -200,10 +228,12 @@ impl Due {
     ) {
         if let Some(standing) = standing::derive(known, &self.waiting, host, occasion, clock) {
             self.census.set(host, standing);
+            self.groups.changed.extend(self.census.group_of(host));
         }
     }
 
-    fn note_change(&mut self, clock: Clock) {
+    /// Has the rules applied again.
+    pub fn note_change(&mut self, clock: Clock) {
         self.wake = Some(self.wake.map_or(clock, |wake| wake.min(clock)));
         self.revision += 1;
     }
@@ -279,6 +309,7 @@ impl Due {
         let own = [
             self.zones.next_timer(times.now),
             self.groups.next_due(times.now),
+            self.groups.elastic.next_release(),
         ];
         self.wake = own
             .iter()
@@ -342,8 +373,10 @@ impl Due {
 
     /// Returns whether an allowance is running out.
     pub fn is_counting(&self, known: KnownHosts<'_>, clock: Clock) -> bool {
-        let has_allowance =
-            |&host| !known.clocks.history(host).allowance.is_zero() && !known.is_elastic(host);
+        let has_allowance = |&host| {
+            !known.clocks.history(host).allowance.is_zero()
+                && !self.groups.elastic.excuses(known, host)
+        };
         self.groups.next_due(clock).is_some() || self.waiting.hosts.keys().any(has_allowance)
     }
 }

@@ -1,12 +1,12 @@
 //! Stage 4: which open incident covers the due hosts, or which scope do they share?
 //!
 //! 1. [`adoption`], [`peers`] and [`latecomers`] find the hosts of incidents that have already
-//! paged. 2. [`outages`], [`degraded`] and [`tickets`] turn due hosts into decisions, each with a
-//! scope    from [`scopes`]. [`causes`] can make a page come earlier than its deadline, but never
-//! later. 3. [`placement`] divides a decision by owners, applies `max_open`, and has [`draft`]
-//! write the    headline.
-//!
-//! [`whole_groups`] writes the headlines for groups that are short of hosts, without steps 2 and 3.
+//!    paged.
+//! 2. [`outages`], [`degraded`] and [`tickets`] turn due hosts into decisions, each with a scope
+//!    from [`scopes`], and [`whole_groups`] does so for due groups. [`causes`] can make a page come
+//!    earlier than its deadline, but never later.
+//! 3. [`placement`] divides a decision by owners, applies `max_open`, and has [`draft`] write the
+//!    headline.
 
 pub mod adoption;
 pub mod causes;

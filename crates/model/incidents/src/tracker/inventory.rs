@@ -153,7 +153,8 @@ impl Inventory {
         owed
     }
 
-    /// Continues with the new fleet. `unwell` has the hosts with a clock, by their new numbers.
+    /// Continues with the new fleet. `unwell` has the hosts with a clock, by their new numbers
+    /// in ascending order.
     pub fn follow_fleet(
         &mut self,
         step: &Step<'_>,

@@ -3,7 +3,7 @@
 
 pub mod hosts;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use heartprobe_fleet::TargetId;
 use serde::{Deserialize, Serialize};
@@ -49,6 +49,10 @@ struct SavedIncident {
     well_since: BTreeMap<u64, Clock>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     services: BTreeMap<u64, Vec<String>>,
+    /// The groups of a page for several. Release 0.5.0 ends that page, and must page for each
+    /// group instead, which it does only if the incident does not name them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    groups: BTreeSet<String>,
 }
 
 /// Returns the only member that release 0.4.0 gives to an incident of unwatched hosts.
@@ -99,8 +103,13 @@ impl SavedIncidents {
                     .chain(finding_key(&open.incident).filter(|_| is_affected))
                     .collect()
             };
+            let (mut incident, mut groups) = (Incident::clone(&open.incident), BTreeSet::new());
+            if open.has_several_groups() {
+                groups.append(&mut incident.groups);
+            }
             SavedIncident {
-                incident: Incident::clone(&open.incident),
+                incident,
+                groups,
                 affected: keys(true),
                 recovering: keys(false),
                 services: open.services.clone(),
@@ -151,6 +160,7 @@ impl SavedIncidents {
         let known = all.filter(|saved| saved.incident.headline.is_known());
         let open = known.map(|mut saved| {
             let is_adopted = saved.replace_finding(self.hosts.as_ref());
+            saved.incident.groups.append(&mut saved.groups);
             let well_since = &saved.well_since;
             let members = |keys: Vec<u64>, is_affected| {
                 let member = move |key| Member {
@@ -187,5 +197,6 @@ fn migrate(incident: Incident) -> SavedIncident {
         recovering,
         well_since: BTreeMap::new(),
         services: BTreeMap::new(),
+        groups: BTreeSet::new(),
     }
 }

@@ -61,7 +61,9 @@ impl Stages {
         let times @ Times { clock, .. } = self.ledger.times();
 
         // 1. Inventory.
-        let moved = self.follow_fleet(step);
+        let mut moved = self.follow_fleet(step);
+        let known = KnownHosts::new(&self.inventory, &self.clocks);
+        moved.extend(self.due.groups.elastic.release(known, clock));
         let inherited = |host| Some(self.clocks.get(host)?.history);
         let judged = self.inventory.take_judged(step, inherited);
 
@@ -72,7 +74,9 @@ impl Stages {
         let is_recounted = self.count_removed(&readings.up);
 
         // The incidents of earlier steps say which hosts they still cover.
+        let before = self.ledger.open.len();
         let orphans = self.ledger.hear_peers(step);
+        let has_ended = self.ledger.open.len() < before;
         let known = KnownHosts::new(&self.inventory, &self.clocks);
         let reviewed =
             review::incidents(step, &mut self.ledger, known, &self.due.groups, &readings);
@@ -85,11 +89,15 @@ impl Stages {
         self.due.note_up(known, &judged.up, clock);
         self.due.flaps.update(reviewed.flaps, clock);
         let has_news = is_recounted || !touched.is_empty() || !readings.up.is_empty();
-        if has_news || self.due.groups.has_new_excuses(step) {
-            let claims = members::claims(&mut self.ledger, &self.clocks, &touched);
-            self.due.update(step, known, &touched, &claims, clock);
+        if self.due.groups.note_windows(step) || has_news || has_ended {
+            self.update_due(step, &touched);
         }
-        group_alerts::review(&self.due.groups, &self.due.census, step, &mut self.ledger);
+        let turned = self.due.take_turned();
+        if !turned.is_empty() {
+            self.update_due(step, &turned);
+        }
+        group_alerts::follow_peers(&self.due.groups, step, &mut self.ledger);
+        self.review_groups(step);
         self.due.waiting.note_orphans(&orphans);
         self.due.waiting.note_owed(step, times);
         let covered = self.paths.explain(step, &self.ledger, &self.due.waiting);
@@ -112,6 +120,19 @@ impl Stages {
         self.findings.step(step, &mut self.ledger);
         self.paths.step(step, &mut self.ledger, &self.clocks);
         self.ledger.publish(step.time)
+    }
+
+    fn update_due(&mut self, step: &Step<'_>, hosts: &[TargetIndex]) {
+        let known = KnownHosts::new(&self.inventory, &self.clocks);
+        let claims = members::claims(&mut self.ledger, &self.clocks, hosts);
+        self.due
+            .update(step, known, hosts, &claims, self.ledger.clock);
+    }
+
+    fn review_groups(&mut self, step: &Step<'_>) {
+        if group_alerts::review(&self.due.groups, &self.due.census, step, &mut self.ledger) {
+            self.due.note_change(self.ledger.clock);
+        }
     }
 
     /// Applies the rules in their order of precedence. A page changes who is due by the next rule,
@@ -227,7 +248,10 @@ impl Stages {
         if !inventory.needs_recount(up, clock) {
             return false;
         }
-        let empty = due.census.empty_groups(&inventory.fleet);
+        let empty = inventory
+            .starting
+            .map(|_| due.census.empty_groups(&inventory.fleet))
+            .unwrap_or_default();
         inventory.recount(up, &empty, &due.groups.running(), clock);
         let removed = inventory.records.unannounced();
         due.census
@@ -320,13 +344,10 @@ impl Stages {
         self.due
             .groups
             .count(known, &self.due.census, step, self.ledger.clock);
-        let facts = self.facts(step);
-        let drafts = whole_groups::headlines(&facts, &shortages::whole_groups(&facts));
-        if !drafts.is_empty() {
-            for draft in drafts {
-                self.ledger.create_distinct(draft);
-            }
-            group_alerts::review(&self.due.groups, &self.due.census, step, &mut self.ledger);
+        if self.announce(step, |f| {
+            whole_groups::decide(f, &shortages::whole_groups(f))
+        }) {
+            self.review_groups(step);
         }
     }
 
@@ -372,6 +393,11 @@ impl Stages {
         let (headline, clock) = (self.ledger.open[at].headline(), self.ledger.clock);
         let background = evidence::background(&self.facts(step), headline, decision);
         self.join(at, &decision.hosts);
+        let groups = decision
+            .groups
+            .iter()
+            .map(|own| (&*own.name, &own.recipient.labels));
+        members::add_groups(&mut self.ledger, at, groups);
         let (open, fleet) = (&mut self.ledger.open[at], step.view.fleet());
         members::complete(open, fleet, decision, background, opened, clock);
         self.inventory.note_paged(decision, clock);

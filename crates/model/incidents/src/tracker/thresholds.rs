@@ -36,6 +36,8 @@ pub const PROBE_AFTERMATH: Duration = Duration::from_mins(2);
 pub const GATHER_QUIET: Duration = Duration::from_millis(750);
 /// The longest wait for an outage that keeps growing.
 pub const MAX_GATHER: Duration = Duration::from_secs(4);
+/// The shortest wait of a group, so that the groups of one outage share a page.
+pub const GROUP_GATHER: Duration = Duration::from_secs(6);
 /// The longest wait for the verdicts on silent hosts that share no scope.
 pub const MAX_VERDICT_WAIT: Duration = Duration::from_secs(11);
 /// The longest wait for a monitor's own pings after it has joined its cluster.

@@ -14,10 +14,10 @@ use heartprobe_fleet::{Class, Fleet};
 use probe_common::index::TargetIndex;
 
 pub use self::{
-    decision::{Audience, Decision, RemovedHost},
+    decision::{Audience, Decision, Recipient, RemovedHost, ShortGroup},
     downtime::Downtime,
     history::{History, Past},
-    open::{Claim, Member, OpenIncident, REFERENCES, Status, Subject, recent},
+    open::{Claim, Member, OpenIncident, REFERENCES, SEVERAL_GROUPS, Status, Subject, recent},
     services::ServiceClocks,
     step::{Changes, Clock, Role, START, Step, Times},
     topic::Topic,

@@ -133,10 +133,16 @@ impl SummaryFilter {
         incident: &Incident,
     ) -> bool {
         let Some(wanted) = wanted.filter(|_| self.label.is_some()) else {
+            // A page for several groups goes on without those that have recovered.
+            let has_left = |group| {
+                incident.headline.short_group().is_some()
+                    && incident.affected > 0
+                    && !incident.keys.contains(&Group::key(group))
+            };
             return self
                 .group
-                .as_ref()
-                .is_none_or(|group| incident.groups.contains(group));
+                .as_deref()
+                .is_none_or(|group| incident.groups.contains(group) && !has_left(group));
         };
         let mut members = incident
             .members

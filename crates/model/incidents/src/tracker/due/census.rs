@@ -231,6 +231,11 @@ impl Census {
         cohort.map_or(&[], |&cohort| &self.cohorts[cohort as usize])
     }
 
+    /// Returns the domain of a host's group.
+    pub fn group_of(&self, host: TargetIndex) -> Option<DomainIndex> {
+        self.domains_of(host).first().copied()
+    }
+
     pub fn standing(&self, host: TargetIndex) -> Standing {
         *self.standings.get(host.get()).unwrap_or(&Standing::Up)
     }

@@ -42,11 +42,12 @@ pub fn records_of(
         // Discovery may drop a host before its verdict, so a silent one counts too.
         let is_unannounced = match census.standing(host) {
             Standing::Gathering | Standing::Unannounced => true,
-            Standing::Pending => history.downtime.since().is_some() && history.boot <= clock,
+            Standing::Pending if !known.is_elastic(host) => {
+                history.downtime.since().is_some() && history.boot <= clock
+            }
             _ => false,
         } && history.past != Past::NeverAnswered
-            && (history.downtime.since().is_none() || history.allowance.is_zero())
-            && !known.is_elastic(host);
+            && (history.downtime.since().is_none() || history.allowance.is_zero());
         let removed = (is_unannounced && room > 0).then(|| {
             room -= 1;
             let group = [("group".into(), fleet.group_of(target).name.clone())];

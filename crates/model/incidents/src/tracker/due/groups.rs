@@ -1,35 +1,34 @@
 //! Counts who is left in each group. A group has a clock like that of a host, which runs while too
 //! few of its hosts work: none, or fewer than `min_up`.
+//!
+//! A dead site can have thousands of groups. So only changed groups are counted again, and the
+//! rules skip the groups that the pages for their hosts have announced.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
-use foldhash::{HashMap, HashSet};
+use foldhash::HashSet;
 use heartprobe_fleet::{AUTO_GROUP, Group, label_texts};
 use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
 
 use super::{
     census::{Census, DomainIndex},
+    elastic::ElasticGroups,
+    headcount::{self, Headcount},
     standing::Standing,
 };
 use crate::{
-    Headline, HostCondition, IncidentKind, Severity,
+    IncidentKind, Severity,
     register::REST,
-    text,
     tracker::{
         clocks::known::KnownHosts,
-        thresholds::{MEMORY, NONE_UP},
-        values::{Clock, Downtime, Step, group_of},
+        thresholds::{GROUP_GATHER, MAX_SKEW, MEMORY, NONE_UP},
+        values::{Clock, Downtime, OpenIncident, Recipient, Step, group_of},
     },
 };
-
-/// Whom a page for a whole group reaches. Without hosts, their labels can no longer tell.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Recipient {
-    pub owner: Option<String>,
-    pub severity: Severity,
-    pub labels: BTreeMap<String, String>,
-}
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -43,46 +42,30 @@ pub struct GroupMemory {
     pub has_lost_hosts: bool,
 }
 
-/// The hosts of a group that are not up, but may work.
-#[derive(Clone, Copy, Default)]
-struct Doubts {
-    /// They have only missed some pings.
-    silent: u32,
-    /// They are in maintenance, and not known dead.
-    maintained: u32,
-    is_unsure: bool,
-}
-
 #[derive(Debug)]
 pub struct Shortage {
     pub group: Group,
+    pub key: u64,
     pub domain: DomainIndex,
+    /// With `group`.
+    pub labels: BTreeMap<String, String>,
     pub working: u32,
-    /// Whether a host waits for a verdict, and so may work.
-    pub is_unsure: bool,
+    pub hosts: Headcount,
     /// Whether maintenance covers the group as such, whatever hosts it lists.
-    pub has_window: bool,
+    has_window: bool,
     /// Whether maintenance accounts for the hosts that have no page.
     pub has_maintenance: bool,
+    /// Whether open pages count the hosts that it lacks.
+    pub is_announced: bool,
+    /// Until then, further hosts may follow the first that came back.
+    hold: Clock,
     /// `None`: maintenance excuses it.
     pub due: Option<Clock>,
 }
 
 impl Shortage {
-    pub fn describe(&self, census: &Census, is_scaled_to_zero: bool) -> String {
-        let state = match census[self.domain].listed() {
-            0 => "no host is listed".to_owned(),
-            listed => format!(
-                "{} of {} working",
-                text::number(self.working),
-                text::hosts(listed)
-            ),
-        };
-        match self.group.min_up {
-            Some(min) => format!("{state}, but min_up is {}", text::number(min.hosts)),
-            None if is_scaled_to_zero => state + Headline::SCALED_TO_ZERO,
-            None => state,
-        }
+    pub fn is_due(&self, clock: Clock) -> bool {
+        self.due.is_some_and(|due| due <= clock)
     }
 }
 
@@ -92,92 +75,196 @@ pub struct Groups {
     /// few.
     pub times: BTreeMap<String, Downtime>,
     pub memories: BTreeMap<String, GroupMemory>,
-    pub short: BTreeMap<String, Shortage>,
+    pub elastic: ElasticGroups,
+    /// By the keys of the groups.
+    pub short: BTreeMap<u64, Shortage>,
+    /// The keys of the shortages that are not announced.
+    unannounced: BTreeSet<u64>,
+    /// The groups of the fleet by their domains.
+    all: Vec<Group>,
+    /// The groups that must be counted again.
+    pub changed: BTreeSet<DomainIndex>,
+    /// The elastic groups whose hosts have just lost or regained their excuse.
+    pub turned: BTreeSet<DomainIndex>,
 }
 
 impl Groups {
-    /// Starts and stops the clocks of the groups.
+    /// Continues with the census of a new fleet.
+    pub fn follow_fleet(&mut self, known: KnownHosts<'_>, census: &Census) {
+        self.all = census
+            .groups(known.fleet)
+            .map(|own| own.1.clone())
+            .collect();
+        self.changed = (0..self.all.len()).collect();
+        let names: HashSet<_> = self.all.iter().map(|own| &*own.name).collect();
+        self.times.retain(|group, _| names.contains(&**group));
+        self.elastic.retain(|group| names.contains(group));
+        self.short.retain(|_, own| names.contains(&*own.group.name));
+        self.unannounced.clear();
+    }
+
+    pub fn unannounced(&self) -> impl Iterator<Item = &Shortage> {
+        self.unannounced.iter().map(|key| &self.short[key])
+    }
+
+    /// Returns the affected members of an incident of whole groups, in the order of the fleet.
+    pub fn failing_in(&self, open: &OpenIncident) -> Vec<&Shortage> {
+        let affected = open.members.values().filter(|own| own.is_affected);
+        let mut short: Vec<_> = affected
+            .filter_map(|own| self.short.get(&own.key))
+            .collect();
+        short.sort_unstable_by_key(|own| own.domain);
+        short
+    }
+
+    /// Starts and stops the clocks of the groups that have changed.
     pub fn count(&mut self, known: KnownHosts<'_>, census: &Census, step: &Step<'_>, clock: Clock) {
-        use Standing::{Maintenance, Pending, Stale, Up};
-        let (fleet, mut doubts) = (known.fleet, None);
-        self.short.clear();
-        for (domain, group) in census.groups(fleet) {
-            let (name, counts) = (&*group.name, &census[domain]);
-            let up = counts.count(&[Up]);
-            let has_doubts = up < needed(group)
-                && counts.count(&[Standing::Gathering, Pending, Maintenance]) > 0;
-            let doubt = has_doubts.then(|| {
-                doubts
-                    .get_or_insert_with(|| doubts_by_group(known, census, step))
-                    .get(name)
-                    .copied()
-            });
-            let Doubts {
-                silent,
-                maintained,
-                is_unsure,
-            } = doubt.flatten().unwrap_or_default();
-            let clocks = &mut self.times;
-            if (up > 0 || group.min_up.is_some()) && !clocks.contains_key(name) {
-                clocks.entry(name.to_owned()).or_default();
-            }
-            let Some(time) = clocks.get_mut(name) else {
-                continue;
-            };
-            let (working, memory) = (up + silent, self.memories.get_mut(name));
-            if working >= needed(group) || name == AUTO_GROUP && counts.listed() == 0 {
-                if let Some(memory) = memory {
-                    memory.has_lost_hosts = false;
-                }
-                time.end(clock);
-                continue;
-            }
-            let has_window = has_window(step, group);
-            // Known dead hosts excuse their own absence, but not that of the others.
-            let has_lost_hosts = memory.is_some_and(|own| own.has_lost_hosts);
-            let has_excuse = maintained > 0 || !has_lost_hosts && counts.count(&[Maintenance]) > 0;
-            let is_excused = has_window
-                || match group.min_up {
-                    Some(min) => working + maintained >= min.hosts,
-                    None => has_excuse && counts.count(&[Maintenance, Stale]) == counts.listed(),
+        let mut changed = std::mem::take(&mut self.changed);
+        // One kind of maintenance can follow another without a change of any host.
+        let unannounced = self.unannounced().map(|own| own.domain);
+        changed.extend(unannounced.filter(|&own| census[own].count(&[Standing::Maintenance]) > 0));
+        let lacks_hosts =
+            |&own: &DomainIndex| census[own].count(&[Standing::Up]) < needed(&self.all[own]);
+        let mut headcounts = headcount::take(
+            known,
+            census,
+            step,
+            clock,
+            changed.iter().copied().filter(lacks_hosts),
+        );
+        for domain in changed {
+            let name = self.all[domain].name.clone();
+            let (key, none_up) = (Group::key(&name), self.elastic.none_up_since(&name));
+            let before = self.short.remove(&key);
+            self.unannounced.remove(&key);
+            let hosts = headcounts.remove(&domain).unwrap_or_default();
+            if let Some(mut own) = self.shortage(census, domain, hosts, step, clock) {
+                own.hold = match before.filter(|_| own.working > 0) {
+                    Some(old) if old.working == 0 && (old.is_announced || old.is_due(clock)) => {
+                        clock + MAX_SKEW.min(step.settings.resolve_after)
+                    }
+                    old => old.map_or(Clock::ZERO, |old| old.hold),
                 };
-            if is_excused {
-                time.end(clock);
-            } else if time.since().is_none() {
-                time.begin(clock, clock, step.settings.resolve_after);
-                self.memories.entry(name.to_owned()).or_default().since = step.time;
+                own.due = self.deadline(known, census, &own);
+                self.unannounced.extend((!own.is_announced).then_some(key));
+                self.short.insert(key, own);
             }
-            let may_suffice = fleet.is_incomplete(name)
-                || maintained + counts.count(&[Up, Pending]) >= needed(group);
-            let limit = match group.min_up {
-                Some(min) if may_suffice => min.after.max(NONE_UP),
-                Some(min) => min.after,
-                None => NONE_UP,
-            };
-            // A list that is late at the start must not page.
-            let late = known
-                .inventory
-                .starting
-                .filter(|&end| counts.listed() == 0 && time.since() == end.checked_sub(REST));
-            let due = time
-                .reaches(limit)
-                .map(|due| due.max(late.unwrap_or_default()));
-            let shortage = Shortage {
-                group: group.clone(),
-                domain,
-                working,
-                is_unsure,
-                has_window,
-                has_maintenance: has_excuse,
-                due,
-            };
-            self.short.insert(name.to_owned(), shortage);
+            if none_up != self.elastic.none_up_since(&name) {
+                self.turned.insert(domain);
+            }
         }
     }
 
+    /// Starts or stops the clock of one group. Returns its shortage without a deadline.
+    fn shortage(
+        &mut self,
+        census: &Census,
+        domain: DomainIndex,
+        hosts: Headcount,
+        step: &Step<'_>,
+        clock: Clock,
+    ) -> Option<Shortage> {
+        use Standing::{
+            Announced, Gathering, Maintenance, Pending, Stale, Unannounced, Unanswered, Up,
+        };
+        let (group, counts) = (&self.all[domain], &census[domain]);
+        let (name, key, needed) = (&*group.name, Group::key(&group.name), needed(group));
+        let (up, is_elastic) = (counts.count(&[Up]), group.min_up.is_some());
+        let labels = if up < needed {
+            labels_of(group)
+        } else {
+            BTreeMap::new()
+        };
+        let has_window = up < needed && step.view.excuses(key, &labels);
+        if is_elastic && up + hosts.maintained < needed && !has_window {
+            self.elastic.note_short(name, up == 0, clock);
+        } else {
+            self.elastic
+                .note_enough(name, clock + step.settings.resolve_after);
+        }
+        if (up > 0 || is_elastic) && !self.times.contains_key(name) {
+            self.times.entry(name.to_owned()).or_default();
+        }
+        let (time, memory) = (self.times.get_mut(name)?, self.memories.get_mut(name));
+        let working = up + hosts.silent;
+        if working >= needed || name == AUTO_GROUP && counts.listed() == 0 {
+            if let Some(memory) = memory {
+                memory.has_lost_hosts = false;
+            }
+            time.end(clock);
+            return None;
+        }
+        // Known dead hosts excuse their own absence, but not that of the others.
+        let has_lost_hosts = memory.is_some_and(|own| own.has_lost_hosts);
+        let has_maintenance =
+            hosts.maintained > 0 || !has_lost_hosts && counts.count(&[Maintenance]) > 0;
+        let announced = counts.count(&[Announced]);
+        let is_lost = working == 0 && !has_lost_hosts;
+        let (is_excused, is_counted) = if is_elastic {
+            let usable = working + hosts.maintained;
+            (
+                usable >= needed,
+                hosts.reaches_all_owners() && (is_lost || usable + announced >= needed),
+            )
+        } else {
+            (
+                has_maintenance && counts.count(&[Maintenance, Stale]) == counts.listed(),
+                is_lost && counts.count(&[Pending, Unanswered]) == 0,
+            )
+        };
+        if has_window || is_excused {
+            time.end(clock);
+        } else if time.since().is_none() {
+            time.begin(clock, clock, step.settings.resolve_after);
+            self.memories.entry(name.to_owned()).or_default().since = step.time;
+        }
+        Some(Shortage {
+            group: group.clone(),
+            key,
+            domain,
+            labels,
+            working,
+            hosts,
+            has_window,
+            has_maintenance,
+            is_announced: is_counted
+                && !has_window
+                && announced > 0
+                && counts.count(&[Gathering, Unannounced]) == 0,
+            hold: Clock::ZERO,
+            due: None,
+        })
+    }
+
+    /// Returns when a group is due if it stays short.
+    fn deadline(&self, known: KnownHosts<'_>, census: &Census, own: &Shortage) -> Option<Clock> {
+        use Standing::{Gathering, Pending, Unannounced, Up};
+        let (name, counts) = (&*own.group.name, &census[own.domain]);
+        let time = self.times.get(name)?;
+        let may_suffice = known.fleet.is_incomplete(name)
+            || own.hosts.maintained + counts.count(&[Up, Pending]) - own.hosts.failed
+                >= needed(&own.group);
+        let hosts_will_page = counts.count(&[Gathering, Unannounced]) > 0;
+        let limit = match own.group.min_up {
+            Some(min) if may_suffice || hosts_will_page => min.after.max(NONE_UP),
+            Some(min) => min.after,
+            None => NONE_UP,
+        };
+        let none_up = self.elastic.none_up_since(name);
+        // A list that is late at the start must not page.
+        let late = known.inventory.starting.filter(|&end| {
+            counts.listed() == 0 && [time.since(), none_up].contains(&end.checked_sub(REST))
+        });
+        // A group that is short again and again, each time briefly, must still come due.
+        let gathered = (time.since()? + GROUP_GATHER).min(time.reaches(limit + MAX_SKEW)?);
+        let emptied = none_up.map(|since| since + GROUP_GATHER);
+        Some(time.reaches(limit)?.max(gathered).max(own.hold))
+            .max(late)
+            .max(emptied)
+    }
+
     pub fn next_due(&self, clock: Clock) -> Option<Clock> {
-        self.short
-            .values()
+        self.unannounced()
             .filter_map(|own| own.due)
             .filter(|&due| due > clock)
             .min()
@@ -187,21 +274,23 @@ impl Groups {
         self.memories.get(group).map_or(0, |own| own.since)
     }
 
-    /// Returns whether a group that is not elastic has lost all its working hosts.
-    pub fn has_none_up(&self, group: &str) -> bool {
+    /// Returns whether too few hosts of a group work, without an excuse.
+    pub fn is_short(&self, group: &str) -> bool {
         self.times
             .get(group)
             .is_some_and(|time| time.since().is_some())
-            && self
-                .short
-                .get(group)
-                .is_none_or(|own| own.group.min_up.is_none())
     }
 
-    pub fn has_new_excuses(&self, step: &Step<'_>) -> bool {
-        self.short
-            .values()
-            .any(|own| own.has_window != has_window(step, &own.group))
+    /// Notes the groups whose maintenance has begun or ended. Returns whether there are any.
+    pub fn note_windows(&mut self, step: &Step<'_>) -> bool {
+        let differs = |own: &&Shortage| own.has_window != step.view.excuses(own.key, &own.labels);
+        let changed: Vec<_> = self
+            .unannounced()
+            .filter(differs)
+            .map(|own| own.domain)
+            .collect();
+        self.changed.extend(&changed);
+        !changed.is_empty()
     }
 
     /// Returns the keys of the groups whose clocks run.
@@ -247,18 +336,13 @@ pub fn needed(group: &Group) -> u32 {
     group.min_up.map_or(1, |min| min.hosts)
 }
 
-pub fn labels_of(group: &Group) -> BTreeMap<String, String> {
+fn labels_of(group: &Group) -> BTreeMap<String, String> {
     label_texts(
         group
             .labels
             .iter()
             .chain(&[("group".into(), group.name.clone())]),
     )
-}
-
-fn has_window(step: &Step<'_>, group: &Group) -> bool {
-    step.view
-        .excuses(Group::key(&group.name), &labels_of(group))
 }
 
 pub fn add_recipient(known: KnownHosts<'_>, all: &mut Vec<Recipient>, host: TargetIndex) {
@@ -282,37 +366,4 @@ pub fn add_recipient(known: KnownHosts<'_>, all: &mut Vec<Recipient>, host: Targ
             labels: label_texts(fleet.all_labels_of(target)),
         });
     }
-}
-
-fn doubts_by_group<'a>(
-    known: KnownHosts<'a>,
-    census: &Census,
-    step: &Step<'_>,
-) -> HashMap<&'a str, Doubts> {
-    let (fleet, mut all) = (known.fleet, HashMap::<_, Doubts>::default());
-    for &(host, ..) in &known.inventory.unjudged {
-        all.entry(group_of(fleet, host)).or_default().is_unsure = true;
-    }
-    for (host, own) in known.clocks.iter() {
-        match census.standing(host) {
-            Standing::Gathering | Standing::Pending
-                if matches!(
-                    own.condition,
-                    HostCondition::Silent | HostCondition::Unknown
-                ) =>
-            {
-                let doubts = all.entry(group_of(fleet, host)).or_default();
-                doubts.silent += u32::from(!own.is_out() && !own.history.is_new());
-                doubts.is_unsure = true;
-            }
-            Standing::Maintenance => {
-                let is_dead = fleet
-                    .target(host)
-                    .is_some_and(|own| step.view.is_known_dead(fleet.key_of(own)));
-                all.entry(group_of(fleet, host)).or_default().maintained += u32::from(!is_dead);
-            }
-            _ => {}
-        }
-    }
-    all
 }

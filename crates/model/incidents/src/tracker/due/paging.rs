@@ -32,7 +32,7 @@ pub fn index(
         };
         if state.condition == HostCondition::Maintenance {
             entries.insert(host, Entry::Maintenance);
-        } else if state.is_out() && known.is_elastic(host) {
+        } else if state.is_out() && stage.groups.elastic.excuses(known, host) {
             entries.insert(host, Entry::Elastic);
         } else if state.history.boot > clock {
             entries.insert(host, Entry::Booting);

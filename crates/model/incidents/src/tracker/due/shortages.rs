@@ -3,30 +3,102 @@
 use std::{cell::LazyCell, collections::BTreeMap, time::Duration};
 
 use foldhash::{HashMap, HashSet};
-use heartprobe_fleet::Group;
 
 use super::{
+    census::Census,
     emergencies::{self, DueDomain},
     facts::Facts,
     groups::Shortage,
     standing::Standing,
+    waiting::Need,
 };
 use crate::{
-    Pattern, Rule,
+    Headline, Rule, text,
     tracker::{
-        thresholds::MAX_VERDICT_WAIT,
-        values::{OpenIncident, Subject, group_of},
+        thresholds::{
+            GROUP_GATHER, MAX_NAMES, MAX_SKEW, MAX_SUCCESSORS, MAX_VERDICT_WAIT, NONE_UP,
+        },
+        values::{Clock, OpenIncident, Subject},
     },
 };
+
+/// What a page says about its groups.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Lack {
+    NoneWorking,
+    TooFew,
+    /// Such a page starts no command.
+    ScaledToZero,
+}
+
+impl Lack {
+    pub fn of(short: &[&Shortage], has_left_healthy: bool) -> Self {
+        if has_left_healthy {
+            Self::ScaledToZero
+        } else if short.iter().all(|own| own.working == 0) {
+            Self::NoneWorking
+        } else {
+            Self::TooFew
+        }
+    }
+
+    /// Reads the words of [`describe`], which are all that release 0.5.0 stores and passes on.
+    pub fn stated_by(headline: &Headline) -> Self {
+        if headline.is_scaled_to_zero() {
+            Self::ScaledToZero
+        } else if headline.cause.starts_with("no host") || headline.cause.starts_with("0 of") {
+            Self::NoneWorking
+        } else {
+            Self::TooFew
+        }
+    }
+}
+
+/// Says what some groups lack. The scope names a group that `is_lone`.
+pub fn describe(
+    census: &Census,
+    short: &[&Shortage],
+    is_lone: bool,
+    has_left_healthy: bool,
+) -> String {
+    let (first, listed) = (
+        short[0],
+        short.iter().map(|own| census[own.domain].listed()).sum(),
+    );
+    let state = match Lack::of(short, false) {
+        _ if listed == 0 => "no host is listed",
+        _ if is_lone => &format!(
+            "{} of {} working",
+            text::number(first.working),
+            text::hosts(listed)
+        ),
+        Lack::TooFew => "fewer hosts than min_up work",
+        _ => "no host works",
+    };
+    let names = short.iter().map(|own| own.group.name.to_string());
+    let advice = if has_left_healthy {
+        Headline::SCALED_TO_ZERO
+    } else {
+        ""
+    };
+    match first.group.min_up {
+        _ if !is_lone => format!("{state} in {}{advice}", text::names(names, MAX_NAMES)),
+        Some(min) => format!("{state}, but min_up is {}", text::number(min.hosts)),
+        None => format!("{state}{advice}"),
+    }
+}
 
 /// A group that has had no working host for five minutes pages for those that it lists.
 pub fn none_up(facts: &Facts<'_>) -> Vec<DueDomain> {
     use Standing::{Gathering, Pending, Stale, Unannounced, Unanswered};
-    let fixed = unreported(facts, |own| own.group.min_up.is_none());
+    let groups = unreported(facts, facts.now, |own| {
+        let since = facts.groups.elastic.none_up_since(&own.group.name);
+        own.group.min_up.is_none() || since.is_some_and(|since| since + NONE_UP <= facts.now)
+    });
     with_hosts(
         facts,
         Rule::NoneUp,
-        &fixed,
+        &groups,
         &[Gathering, Unannounced, Unanswered, Stale, Pending],
     )
 }
@@ -44,20 +116,39 @@ pub fn last_hosts(facts: &Facts<'_>) -> Vec<DueDomain> {
     });
     let is_last = |own: &&Shortage| {
         let counts = &facts.census[own.domain];
-        !own.is_unsure
+        !own.hosts.is_unsure
             && counts.count(&[Standing::Gathering]) == 0
             && counts.count(&[Standing::Unannounced]) == 1
-            && (counts.listed() > 1 || with_removed.contains(&Group::key(&own.group.name)))
+            && (counts.listed() > 1 || with_removed.contains(&own.key))
     };
-    let groups: Vec<_> = facts.groups.short.values().filter(is_last).collect();
+    let mut groups: Vec<_> = facts.groups.unannounced().filter(is_last).collect();
+    groups.sort_by_key(|own| &own.group.name);
     with_hosts(facts, Rule::LastHost, &groups, &[Standing::Unannounced])
 }
 
-/// Returns the elastic groups that are due, and the others that have no host to page for.
+/// Returns the groups that are due without a host to page for, followed by those that soon are.
 pub fn whole_groups<'a>(facts: &Facts<'a>) -> Vec<&'a Shortage> {
-    unreported(facts, |own| {
-        own.group.min_up.is_some() || !own.has_maintenance
-    })
+    let mut groups = unreported(facts, facts.now + MAX_SKEW, |own| {
+        // An elastic group may only be restarting a host, and its page can start a failover.
+        if own.group.min_up.is_some() && !own.is_due(facts.now + GROUP_GATHER) {
+            return false;
+        }
+        // The hosts of a group that is not due yet may still come up, or page by themselves.
+        (own.group.min_up.is_some() || !own.has_maintenance)
+            && (own.is_due(facts.now) || !has_waiting_hosts(facts, own))
+    });
+    if !groups.iter().any(|own| own.is_due(facts.now)) {
+        return Vec::new();
+    }
+    groups.sort_by_key(|own| (!own.is_due(facts.now), own.domain));
+    groups
+}
+
+fn has_waiting_hosts(facts: &Facts<'_>, own: &Shortage) -> bool {
+    use Standing::{Gathering, Pending, Unannounced};
+    let counts = &facts.census[own.domain];
+    own.working == 0 && counts.count(&[Pending]) + counts.removed > 0
+        || counts.count(&[Gathering, Unannounced]) > 0
 }
 
 /// Gives each group its failing hosts that have one of these standings.
@@ -72,7 +163,12 @@ fn with_hosts(
     }
     let mut hosts: HashMap<_, _> = groups.iter().map(|own| (own.domain, Vec::new())).collect();
     for host in emergencies::failing(facts, standings) {
-        for &domain in facts.census.domains_of(host) {
+        if let Some(domain) = facts.census.group_of(host)
+            && facts
+                .waiting
+                .get(host)
+                .is_none_or(|own| own.need != Need::Elastic)
+        {
             hosts.entry(domain).and_modify(|own| own.push(host));
         }
     }
@@ -84,67 +180,99 @@ fn with_hosts(
     groups.iter().map(due).collect()
 }
 
-/// Returns the `wanted` groups that are due, and have no page that reports their shortage.
-fn unreported<'a>(facts: &Facts<'a>, wanted: impl Fn(&Shortage) -> bool) -> Vec<&'a Shortage> {
+/// Returns the `wanted` groups that are due `by` then, and have no page for their shortage.
+fn unreported<'a>(
+    facts: &Facts<'a>,
+    by: Clock,
+    wanted: impl Fn(&Shortage) -> bool,
+) -> Vec<&'a Shortage> {
     let due = facts
         .groups
-        .short
-        .values()
-        .filter(|own| wanted(own) && own.due.is_some_and(|due| due <= facts.now));
-    let mut due: BTreeMap<_, _> = due.map(|own| (&*own.group.name, own)).collect();
+        .unannounced()
+        .filter(|own| own.is_due(by) && wanted(own));
+    let mut due: BTreeMap<_, _> = due.map(|own| (own.key, own)).collect();
+    for open in facts
+        .open
+        .iter()
+        .filter(|open| open.headline().short_group().is_some())
+    {
+        // As with hosts, the few that stay short after most have recovered get a page of their own.
+        let left = open.members.len();
+        if open.has_several_groups()
+            && left <= MAX_SUCCESSORS
+            && 2 * left < open.incident.peak as usize
+            && open.count() as usize == left
+        {
+            continue;
+        }
+        let lack = Lack::stated_by(open.headline());
+        let still_holds = |own: &&Shortage| match lack {
+            Lack::NoneWorking => true,
+            Lack::TooFew => {
+                own.working > 0 || own.hosts.maintained > 0 || has_waiting_hosts(facts, own)
+            }
+            Lack::ScaledToZero => !should_have_hosts_up(facts, own),
+        };
+        for member in open.members.values() {
+            if due.get(&member.key).is_some_and(still_holds) {
+                due.remove(&member.key);
+            }
+        }
+    }
+    let mut due: BTreeMap<_, _> = due
+        .into_values()
+        .map(|own| (&*own.group.name, own))
+        .collect();
     for open in facts.open {
-        let headline = open.headline();
-        if !due.is_empty() && headline.kind.is_outage() && headline.pattern == Pattern::Outage {
-            let named = open
-                .incident
-                .groups
-                .iter()
-                .filter_map(|name| due.get(&**name).copied());
-            for group in reported_by(facts, open, named) {
-                due.remove(group);
+        if !due.is_empty() && open.headline().is_outage_of_hosts() {
+            let groups = &open.incident.groups;
+            let named: Vec<_> = if groups.len() < due.len() {
+                groups
+                    .iter()
+                    .filter_map(|name| due.get(&**name).copied())
+                    .collect()
+            } else {
+                due.values()
+                    .copied()
+                    .filter(|own| groups.contains(&*own.group.name))
+                    .collect()
+            };
+            for own in reported_by(facts, open, named) {
+                due.remove(&*own.group.name);
             }
         }
     }
     due.into_values().collect()
 }
 
-/// Returns the groups whose shortage a page reports, among those that it has `named`.
+/// Returns those of the `named` groups whose last hosts a page counts. The census cannot tell
+/// that once hosts have been removed.
 fn reported_by<'a>(
     facts: &Facts<'_>,
     open: &OpenIncident,
-    named: impl Iterator<Item = &'a Shortage>,
-) -> Vec<&'a str> {
-    let headline = open.headline();
-    // That page starts no command, so it must not stand in for one that does.
-    let named =
-        named.filter(|own| !headline.is_scaled_to_zero() || !should_have_hosts_up(facts, own));
-    let named = named.map(|own| &*own.group.name);
-    if headline.short_group().is_some() {
-        return named.collect();
-    }
+    mut named: Vec<&'a Shortage>,
+) -> Vec<&'a Shortage> {
     // An alert from the time before the last host went down does not report this.
     let grown = Duration::from_millis(open.incident.last_growth()) + MAX_VERDICT_WAIT;
     let is_growing = LazyCell::new(|| open.count() > open.incident.affected);
-    let is_recent = |group: &&str| {
-        headline.rule == Rule::NoneUp
-            || grown >= Duration::from_millis(facts.groups.since(group))
-            || *is_growing
-    };
-    let mut unseen: HashSet<_> = named.filter(is_recent).collect();
-    let by_key: HashMap<_, _> = unseen
-        .iter()
-        .map(|&name| (Group::key(name), name))
-        .collect();
+    named.retain(|own| {
+        own.hosts.reaches_all_owners()
+            && (open.headline().rule == Rule::NoneUp
+                || grown >= Duration::from_millis(facts.groups.since(&own.group.name))
+                || *is_growing)
+    });
+    let mut unseen: HashMap<_, _> = named.iter().map(|&own| (own.domain, own)).collect();
     let affected = open.members.iter().filter(|(_, member)| member.is_affected);
     let groups = affected.filter_map(|(subject, _)| match subject {
-        Subject::Host(host) => Some(group_of(facts.fleet, *host)),
-        Subject::Key(key) => by_key
-            .get(&facts.inventory.records.0.get(key)?.group)
-            .copied(),
+        Subject::Host(host) => facts.census.group_of(*host),
+        Subject::Key(key) => {
+            let group = facts.inventory.records.0.get(key)?.group;
+            Some(facts.groups.short.get(&group)?.domain)
+        }
     });
     groups
-        .filter_map(|group| unseen.take(group))
-        .take(by_key.len())
+        .filter_map(|group| unseen.remove(&group))
+        .take(named.len())
         .collect()
 }
 

@@ -24,7 +24,7 @@ pub enum Standing {
     /// It has never answered, and a ticket counts it.
     Stale,
     Announced,
-    /// It is out of service, and its group is elastic.
+    /// It is out of service, and `min_up` excuses it.
     Elastic,
     /// It has an allowance, or has had no verdict since it was down.
     Pending,
@@ -79,7 +79,7 @@ pub fn derive(
         Occasion::Gathered => {
             let own = waiting.get(host)?;
             match own.need {
-                Need::Elastic => Standing::Elastic,
+                Need::Elastic if own.topic.kind.is_outage() => Standing::Elastic,
                 Need::NeverAnswered if own.topic.kind == IncidentKind::Unwatched => Standing::Stale,
                 Need::NeverAnswered => Standing::Unanswered,
                 _ if own.is_unannounced(clock) => Standing::Unannounced,

@@ -33,7 +33,7 @@ pub enum Need {
     Orphan,
     /// The other hosts of its incident have recovered.
     StillDown,
-    /// It needs none, and only waits until it counts against the `min_up` of its group.
+    /// `min_up` excuses it. It only counts against that minimum, or towards shared loss.
     Elastic,
 }
 

@@ -12,9 +12,9 @@ use super::{latecomers, machines, scopes};
 use crate::{
     Headline, IncidentScope, Pattern, Rule,
     tracker::{
-        due::facts::Facts,
+        due::{elastic, facts::Facts},
         thresholds::{CATCH_UP, MAX_SKEW},
-        values::{Clock, Decision, OpenIncident, Past, Topic, has, sort},
+        values::{Clock, Decision, OpenIncident, Past, Topic, group_of, has, sort},
     },
 };
 
@@ -65,6 +65,17 @@ fn reconstruct(facts: &Facts<'_>, offer: &Headline, heard: Clock) -> (Decision, 
     let by_wall_clock = clock.saturating_sub(facts.step.age_of(offer.opened));
     let is_news = heard > facts.watching + CATCH_UP && heard <= by_wall_clock + MAX_SKEW;
     let opened = if is_news { heard } else { by_wall_clock };
+    let is_excused = |host| {
+        let (groups, group) = (&facts.groups.elastic, group_of(facts.fleet, host));
+        if !topic.kind.is_outage() {
+            return facts.known.is_elastic(host) && !elastic::heeds(facts.fleet, host, topic.kind);
+        }
+        // A monitor that was away cannot tell which hosts of a group failed last.
+        groups.excuses(facts.known, host)
+            && (is_news
+                || offer.pattern != Pattern::Outage
+                || groups.none_up_since(group).is_none())
+    };
     let is_member = |&host: &TargetIndex| {
         let history = clocks.history(host);
         let is_in_time = latecomers::failed_with(facts, offer, opened, host)
@@ -72,7 +83,7 @@ fn reconstruct(facts: &Facts<'_>, offer: &Headline, heard: Clock) -> (Decision, 
         let has_booted = history.boot <= clock + CATCH_UP;
         Topic::of_condition(clocks.condition(host)).as_ref() == Some(&topic)
             && facts.known.reaches(offer, host)
-            && !facts.known.is_elastic(host)
+            && !is_excused(host)
             && match offer.rule {
                 _ if offer.pattern == Pattern::NeverAnswered => {
                     has_booted

@@ -1,6 +1,7 @@
 //! Incidents of hosts that are in service, but lossy, slow, flapping or disputed. These symptoms
 //! appear gradually, so an incident takes in further hosts of its scope for as long as it lasts.
 
+use foldhash::HashMap;
 use probe_common::index::TargetIndex;
 
 use super::{machines, scopes};
@@ -8,7 +9,7 @@ use crate::{
     IncidentScope, Rule,
     search::Finding,
     tracker::{
-        due::{facts::Facts, waiting::Phase},
+        due::{elastic, facts::Facts, standing::Standing, waiting::Phase},
         thresholds::{FLOOD_HOSTS, MIN_PARTIAL_SCOPES},
         values::{Decision, Topic, has, sort},
     },
@@ -22,6 +23,7 @@ pub fn decide(facts: &Facts<'_>, topic: &Topic, due: &[TargetIndex]) -> Vec<Deci
         own.phase > Phase::Gathering || own.hold <= facts.now
     });
     let (mut findings, mut lone) = scopes::find(facts, topic, &bad);
+    drop_spare(facts, topic, &mut lone);
     let decide = |scope, hosts| Decision::new(Rule::Immediate, topic, scope, hosts);
     // If several scopes are each under 5 % affected, blame none.
     let is_sparse = |finding: &Finding| 20 * (finding.hosts.len() as u32) < finding.size;
@@ -58,4 +60,26 @@ pub fn decide(facts: &Facts<'_>, topic: &Topic, due: &[TargetIndex]) -> Vec<Deci
     }
     decisions.retain(|own| own.hosts.iter().any(|&host| has(due, host)));
     decisions
+}
+
+/// Drops the lone hosts of the elastic groups that have enough sound ones.
+fn drop_spare(facts: &Facts<'_>, topic: &Topic, lone: &mut Vec<TargetIndex>) {
+    let (census, mut unwell) = (facts.census, HashMap::<_, u32>::default());
+    for group in lone.iter().filter_map(|&host| census.group_of(host)) {
+        *unwell.entry(group).or_default() += 1;
+    }
+    lone.retain(|&host| {
+        let is_needed = |group| {
+            census[group].count(&[Standing::Up])
+                < unwell[&group] + elastic::min_up(facts.fleet, host)
+        };
+        // A member cannot leave its incident without another one.
+        let is_member = || {
+            facts
+                .open
+                .iter()
+                .any(|open| open.headline().kind <= topic.kind && open.member(host).is_some())
+        };
+        !facts.known.is_elastic(host) || census.group_of(host).is_some_and(is_needed) || is_member()
+    });
 }

@@ -241,7 +241,7 @@ fn names(facts: &Facts<'_>, decision: &Decision) -> String {
 
 /// Rule 4: adds how many hosts of the scope are down in all. For one host that is its group.
 pub fn add_total(facts: &Facts<'_>, draft: &mut Headline, own: &Decision, whole: &Decision) {
-    use Standing::{Announced, Pending, Stale, Unannounced, Unanswered};
+    use Standing::{Announced, Elastic, Pending, Stale, Unannounced, Unanswered};
     let (census, number) = (facts.census, text::number);
     if let IncidentScope::Target(id) = &own.scope {
         let name = &id.group;
@@ -258,7 +258,7 @@ pub fn add_total(facts: &Facts<'_>, draft: &mut Headline, own: &Decision, whole:
                     && group_of(facts.fleet, host) == &**name
             });
             let down = group
-                .count(&[Unannounced, Unanswered, Announced, Stale])
+                .count(&[Unannounced, Unanswered, Announced, Stale, Elastic])
                 .max(1)
                 + booting.count() as u32;
             let down = down.min(group.listed());

@@ -117,7 +117,7 @@ fn belongs_to(facts: &Facts<'_>, open: &OpenIncident, host: TargetIndex) -> bool
         reported_half(headline) || !headline.scope.is_unbounded() && headline.rule != Rule::Backoff;
 
     match own.need {
-        Need::Elastic => false,
+        Need::Elastic if own.topic.kind.is_outage() => false,
         _ if !facts.known.has_labels(headline, host) => false,
         _ if !own.topic.matches(headline) && !is_rejected => false,
         _ if headline.pattern != Pattern::Outage => {
@@ -134,7 +134,7 @@ fn belongs_to(facts: &Facts<'_>, open: &OpenIncident, host: TargetIndex) -> bool
         _ if !failed_with(facts, headline, open.opened, host) => false,
         Need::NeverAnswered => is_recent && headline.rule == Rule::HalfUnanswered,
         Need::Failure if past == Past::Unknown && headline.rule == Rule::ColdStart => is_recent,
-        Need::Failure => is_recent && has_one_cause,
+        Need::Failure | Need::Elastic => is_recent && has_one_cause,
         Need::Orphan | Need::StillDown => has_one_cause,
     }
 }

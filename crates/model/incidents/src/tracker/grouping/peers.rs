@@ -15,6 +15,10 @@ use crate::{
     },
 };
 
+/// Stands for the hosts of elastic groups among the shared members. Release 0.5.0 drops those
+/// hosts, and would end their page with the others. It keeps this key as a host that it lacks.
+pub const ELASTIC_HOSTS: u64 = 1;
+
 /// The unwell and the unjudged hosts by their addresses, which is seldom needed.
 pub type ByAddress = OnceCell<HashMap<IpAddr, Vec<TargetIndex>>>;
 
@@ -54,6 +58,7 @@ pub fn missing_members(
         .iter()
         .enumerate()
         .flat_map(|(source, theirs)| theirs.affected.iter().map(move |own| (source, own)))
+        .filter(|(_, own)| own.0 != ELASTIC_HOSTS)
     {
         if let Some(host) = facts.fleet.find_key(key) {
             missing
@@ -139,7 +144,7 @@ fn unwell_by_address(facts: &Facts<'_>) -> HashMap<IpAddr, Vec<TargetIndex>> {
 /// Returns whether a host lacks an incident, and has a symptom that this one covers.
 fn awaits(facts: &Facts<'_>, headline: &Headline, host: TargetIndex) -> bool {
     facts.waiting.get(host).is_some_and(|own| {
-        own.need != Need::Elastic
+        (own.need != Need::Elastic || facts.groups.elastic.needs(facts.fleet, host))
             && (own.topic.matches(headline)
                 || (own.topic.kind, headline.kind) == (IncidentKind::Unwatched, IncidentKind::Down))
     }) && facts.known.reaches(headline, host)

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Placement, draft, limit, machines, scopes, unwatched};
+use super::{Placement, draft, limit, machines, scopes, unwatched, whole_groups};
 use crate::{
     Headline, IncidentKind, IncidentScope, Pattern, Rule,
     tracker::{
@@ -42,7 +42,7 @@ pub fn admit(facts: &Facts<'_>, mut decision: Decision) -> (Decision, bool) {
 
 /// Returns each owner's part of a decision.
 pub fn by_owner(facts: &Facts<'_>, decision: &Decision) -> Vec<Decision> {
-    let mut by_owner: BTreeMap<_, (Vec<_>, Vec<_>)> = BTreeMap::new();
+    let mut by_owner: BTreeMap<_, (Vec<_>, Vec<_>, Vec<_>)> = BTreeMap::new();
     for &host in &decision.hosts {
         let owner = facts.known.audience(host).owner;
         by_owner.entry(owner).or_default().0.push(host);
@@ -51,8 +51,13 @@ pub fn by_owner(facts: &Facts<'_>, decision: &Decision) -> Vec<Decision> {
         let owner = host.1.audience.owner.clone();
         by_owner.entry(owner).or_default().1.push(host.clone());
     }
-    let part = |(hosts, removed)| Decision {
+    for group in &decision.groups {
+        let owner = group.recipient.owner.clone();
+        by_owner.entry(owner).or_default().2.push(group.clone());
+    }
+    let part = |(hosts, removed, groups)| Decision {
         removed,
+        groups,
         elsewhere: decision.elsewhere,
         ..Decision::new(
             decision.rule,
@@ -74,6 +79,9 @@ pub fn place(
 ) -> (Placement, Decision) {
     if own.topic.kind == IncidentKind::Unwatched {
         return unwatched::place(facts, own, whole);
+    }
+    if !own.groups.is_empty() {
+        return whole_groups::place(facts, own, has_room);
     }
     // The owner of a dead parent may have no host in the scope behind it.
     if own.hosts.len() < whole.hosts.len()

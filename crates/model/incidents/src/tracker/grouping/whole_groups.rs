@@ -1,40 +1,73 @@
-//! Headlines that count the hosts which a group lacks, instead of naming failed ones.
+//! Groups that are due, and have no failed host to page for. Their pages have groups as members.
 
-use std::{cell::LazyCell, collections::BTreeMap};
+use std::{
+    cell::LazyCell,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use foldhash::HashMap;
-use heartprobe_fleet::Group;
 use probe_common::index::TargetIndex;
 
+use super::Placement;
 use crate::{
     Headline, IncidentKind, IncidentScope, Rule,
     tracker::{
         due::{
             facts::Facts,
-            groups::{self, Recipient, Shortage},
-            shortages,
+            groups::{self, Shortage},
+            shortages::{self, Lack},
         },
         thresholds::NONE_UP,
-        values::{Clock, Downtime, group_of},
+        values::{
+            Clock, Decision, Downtime, OpenIncident, Recipient, SEVERAL_GROUPS, ShortGroup,
+            Subject, Topic,
+        },
     },
 };
 
-/// Returns a headline for each owner of each group.
-pub fn headlines(facts: &Facts<'_>, due: &[&Shortage]) -> Vec<Headline> {
-    let mut listed: HashMap<_, _> = due
+/// Groups share a page if they lack hosts in the same way. By rule 4, the due groups take the
+/// others along, unless those would notify somebody else too early.
+pub fn decide(facts: &Facts<'_>, short: &[&Shortage]) -> Vec<Decision> {
+    let mut listed: HashMap<_, _> = short
         .iter()
-        .map(|own| (&*own.group.name, Vec::new()))
+        .map(|own| (Some(own.domain), Vec::new()))
         .collect();
-    for (host, _) in facts.fleet.iter().take_while(|_| !due.is_empty()) {
+    for (host, _) in facts.fleet.iter().take_while(|_| !short.is_empty()) {
         listed
-            .entry(group_of(facts.fleet, host))
+            .entry(facts.census.group_of(host))
             .and_modify(|hosts| hosts.push(host));
     }
-
     let failures = LazyCell::new(|| facts.inventory.records.last_failures(facts.now));
-    due.iter()
-        .flat_map(|own| drafts_of(facts, own, &listed[&*own.group.name], &failures))
-        .collect()
+    let (mut pages, mut notified) = (BTreeMap::<_, Vec<_>>::new(), BTreeSet::new());
+    for own in short {
+        let hosts = &listed[&Some(own.domain)];
+        let has_left_healthy = has_left_healthy(facts, own, hosts, &failures);
+        let (lack, recipients) = (
+            Lack::of(&[own], has_left_healthy),
+            recipients(facts, own, hosts),
+        );
+        let audience = |to: &Recipient| (lack, to.severity, to.owner.clone());
+        if own.is_due(facts.now) || recipients.iter().all(|to| notified.contains(&audience(to))) {
+            for recipient in recipients {
+                notified.insert(audience(&recipient));
+                pages
+                    .entry((lack, recipient.severity))
+                    .or_default()
+                    .push(ShortGroup {
+                        key: own.key,
+                        name: own.group.name.clone(),
+                        recipient,
+                        has_left_healthy,
+                    });
+            }
+        }
+    }
+    let scope = IncidentScope::label("group", SEVERAL_GROUPS);
+    let decide = |groups| Decision {
+        groups,
+        ..Decision::new(Rule::MinUp, &Topic::DOWN, scope.clone(), Vec::new())
+    };
+    pages.into_values().map(decide).collect()
 }
 
 /// Returns whether the hosts of a group all left healthy. Discovery may drop the hosts of one
@@ -53,56 +86,110 @@ fn has_left_healthy(
         .all(|&host| facts.known.history(host).is_new())
         && !shortages::should_have_hosts_up(facts, shortage)
         && failures
-            .get(&Group::key(name))
+            .get(&shortage.key)
             .is_none_or(|&left| Some(left + NONE_UP) < began)
 }
 
-fn drafts_of(
-    facts: &Facts<'_>,
-    shortage: &Shortage,
-    listed: &[TargetIndex],
-    failures: &HashMap<u64, Clock>,
-) -> Vec<Headline> {
-    let (group, time) = (&shortage.group, facts.step.time);
-    let memory = facts
-        .groups
-        .memories
-        .get(&*group.name)
-        .cloned()
-        .unwrap_or_default();
-    let mut recipients = memory.recipients;
+fn recipients(facts: &Facts<'_>, shortage: &Shortage, listed: &[TargetIndex]) -> Vec<Recipient> {
+    let (group, settings) = (&shortage.group, facts.step.settings);
+    let memory = facts.groups.memories.get(&*group.name);
+    let mut all = memory.map(|own| own.recipients.clone()).unwrap_or_default();
     for &host in listed {
-        groups::add_recipient(facts.known, &mut recipients, host);
+        groups::add_recipient(facts.known, &mut all, host);
     }
-    if recipients.is_empty() {
-        let severity = facts.step.settings.severity_of_group(group);
-        recipients.push(Recipient {
+    if all.is_empty() {
+        all.push(Recipient {
             owner: None,
-            severity,
+            severity: settings.severity_of_group(group),
             labels: BTreeMap::new(),
         });
     }
-    let since = if memory.since == 0 {
-        time
-    } else {
-        memory.since.min(time)
+    for own in &mut all {
+        own.labels.extend(shortage.labels.clone());
+        own.owner = settings
+            .owner_label
+            .as_ref()
+            .and_then(|name| own.labels.get(name).cloned());
+    }
+    all
+}
+
+/// Returns the incident for the groups of one owner. Beyond `max_open`, it takes over from the
+/// previous page for several groups, which bounds their number.
+pub fn place(facts: &Facts<'_>, mut own: Decision, has_room: bool) -> (Placement, Decision) {
+    let first = headline(facts, &own.groups, has_room);
+    let audience = facts.known.audience_of(&first);
+    let earlier = facts.open.iter().filter(|open| {
+        open.has_several_groups()
+            && facts.known.audience_of(open.headline()).owner == audience.owner
+    });
+    let previous = earlier.clone().rfind(|open| {
+        !has_room
+            && open.headline().severity == first.severity
+            && Lack::stated_by(open.headline()) == Lack::stated_by(&first)
+    });
+    if let Some(previous) = previous {
+        for short in facts.groups.failing_in(previous) {
+            let mut labels = previous.headline().labels.clone();
+            labels.extend(short.labels.clone());
+            own.groups.push(ShortGroup {
+                key: short.key,
+                name: short.group.name.clone(),
+                recipient: Recipient {
+                    owner: audience.owner.clone(),
+                    severity: first.severity,
+                    labels,
+                },
+                has_left_healthy: first.is_scaled_to_zero(),
+            });
+        }
+    }
+    let has_any = |open: &&OpenIncident| {
+        own.groups
+            .iter()
+            .any(|own| open.members.contains_key(&Subject::Key(own.key)))
     };
-    let has_left_healthy = has_left_healthy(facts, shortage, listed, failures);
-    let draft = |own: Recipient| Headline {
-        cause: shortage.describe(facts.census, has_left_healthy),
-        labels: own
-            .labels
-            .into_iter()
-            .chain(groups::labels_of(group))
-            .collect(),
-        rule: group.min_up.map_or(Rule::NoneUp, |_| Rule::MinUp),
+    let mut draft = headline(facts, &own.groups, has_room);
+    draft.absorbs = earlier
+        .filter(has_any)
+        .map(|open| open.headline().id.clone())
+        .collect();
+    (Placement::Open(draft.into()), own)
+}
+
+fn headline(facts: &Facts<'_>, groups: &[ShortGroup], has_room: bool) -> Headline {
+    let (first, time) = (&groups[0], facts.step.time);
+    let mut short: Vec<_> = groups
+        .iter()
+        .map(|own| &facts.groups.short[&own.key])
+        .collect();
+    short.sort_by_key(|own| own.domain);
+    short.dedup_by_key(|own| own.domain);
+    let is_lone = has_room && short.len() == 1;
+    let scope = IncidentScope::label("group", if is_lone { &first.name } else { SEVERAL_GROUPS });
+    let (mut labels, severity) = (first.recipient.labels.clone(), first.recipient.severity);
+    for ShortGroup { recipient, .. } in groups {
+        labels.retain(|name, value| recipient.labels.get(name) == Some(value));
+    }
+    let since = groups
+        .iter()
+        .map(|own| facts.groups.since(&own.name))
+        .filter(|&since| since > 0);
+    let is_elastic = short.iter().all(|own| own.group.min_up.is_some());
+    Headline {
+        cause: shortages::describe(facts.census, &short, is_lone, first.has_left_healthy),
+        labels,
+        rule: if is_elastic {
+            Rule::MinUp
+        } else {
+            Rule::NoneUp
+        },
         ..Headline::draft(
             IncidentKind::Down,
-            IncidentScope::label("group", &group.name),
-            own.severity,
-            since,
+            scope,
+            severity,
+            since.fold(time, u64::min),
             time,
         )
-    };
-    recipients.into_iter().map(draft).collect()
+    }
 }

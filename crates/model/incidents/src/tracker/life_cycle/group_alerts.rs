@@ -1,64 +1,141 @@
-//! The incidents of whole groups, whose only member is the group.
+//! Reviews the incidents whose members are whole groups.
 
-use std::cell::LazyCell;
+use std::{cell::LazyCell, sync::Arc};
 
 use foldhash::HashSet;
 use heartprobe_fleet::Group;
 
-use super::{ledger::Ledger, recovery};
+use super::{ledger::Ledger, members, recovery};
 use crate::{
-    Headline,
+    Headline, SharedMembers,
+    register::RETENTION,
     tracker::{
         due::{
             census::Census,
-            groups::{self, Groups},
+            groups::{self, Groups, Shortage},
+            shortages::{self, Lack},
         },
-        values::{Status, Step, Subject},
+        values::{SEVERAL_GROUPS, Status, Step, Subject},
     },
 };
 
-/// Adopts and updates the incidents of whole groups. Each counts the hosts that its group lacks.
-pub fn review(groups: &Groups, census: &Census, step: &Step<'_>, ledger: &mut Ledger) {
-    let shortage = |headline: &Headline| groups.short.get(headline.short_group()?);
-    while ledger
-        .adopt(|offer| shortage(offer).is_some_and(|own| own.due.is_some()))
-        .is_some()
-    {}
+/// Adopts the incidents of other monitors, with those of their groups that are short here too.
+pub fn follow_peers(groups: &Groups, step: &Step<'_>, ledger: &mut Ledger) {
+    while let Some(at) = ledger.adopt(|offer| !named(groups, step, offer, true).is_empty()) {
+        add_named(groups, step, ledger, at);
+    }
+    for at in 0..ledger.open.len() {
+        if ledger.open[at].has_several_groups() && !ledger.open[at].wave.is_absorbed {
+            add_named(groups, step, ledger, at);
+        }
+    }
+}
+
+fn add_named(groups: &Groups, step: &Step<'_>, ledger: &mut Ledger, at: usize) {
+    let open = &mut ledger.open[at];
+    let mut new = named(groups, step, open.headline(), open.is_new);
+    new.retain(|own| !open.members.contains_key(&Subject::Key(own.key)));
+    if !new.is_empty() {
+        for theirs in step.view.members_elsewhere(&open.headline().id) {
+            open.edit().note_labels(None, theirs.values.iter());
+        }
+        members::add_groups(
+            ledger,
+            at,
+            new.iter().map(|own| (&*own.group.name, &own.labels)),
+        );
+    }
+}
+
+/// Returns the short groups that other monitors have in an incident.
+fn named<'a>(
+    groups: &'a Groups,
+    step: &Step<'_>,
+    headline: &Headline,
+    is_new: bool,
+) -> Vec<&'a Shortage> {
+    let find = |name: &str| groups.short.get(&Group::key(name));
+    let of_peer = |theirs: Arc<SharedMembers>| -> Vec<_> {
+        // Thousands of names do not fit into a message.
+        if theirs.groups.is_empty() && is_new {
+            let fits = |own: &&Shortage| {
+                let agrees = |(name, value)| own.labels.get(name).is_none_or(|own| own == value);
+                !own.is_announced
+                    && groups.since(&own.group.name) <= headline.opened
+                    && headline.labels.iter().all(agrees)
+                    && Lack::of(
+                        &[own],
+                        headline.is_scaled_to_zero() && own.group.min_up.is_none(),
+                    ) == Lack::stated_by(headline)
+            };
+            return groups.short.values().filter(fits).collect();
+        }
+        theirs.groups.iter().filter_map(|name| find(name)).collect()
+    };
+    let mut named = Vec::from_iter(headline.short_group().and_then(find));
+    if headline.short_group() == Some(SEVERAL_GROUPS) {
+        named.extend(
+            step.view
+                .members_elsewhere(&headline.id)
+                .into_iter()
+                .flat_map(of_peer),
+        );
+    }
+    named.retain(|own| own.due.is_some());
+    named
+}
+
+/// Updates the incidents. That of one group counts the hosts that it lacks, and that of several
+/// counts the groups. Returns whether a group has left its incident.
+pub fn review(groups: &Groups, census: &Census, step: &Step<'_>, ledger: &mut Ledger) -> bool {
     let needing_hosts = LazyCell::new(|| {
         let all = step.view.fleet().groups.iter();
         all.filter(|own| !own.gone && groups::needed(own) > 0)
-            .map(|own| &*own.name)
+            .map(|own| Group::key(&own.name))
             .collect::<HashSet<_>>()
     });
-    for open in &mut ledger.open {
-        let Some(name) = open.headline().short_group().map(str::to_owned) else {
-            continue;
+    let (now, mut has_left) = ((ledger.clock, step.time), false);
+    for open in ledger
+        .open
+        .iter_mut()
+        .filter(|open| open.headline().short_group().is_some())
+    {
+        let before = open.members.len();
+        // An end here would end the page for a group that only other monitors find short.
+        let is_foreign =
+            |name: &String| name != SEVERAL_GROUPS && !groups.short.contains_key(&Group::key(name));
+        let is_needed = open.count() == 0
+            && step
+                .view
+                .members_elsewhere(&open.headline().id)
+                .iter()
+                .any(|theirs| theirs.groups.iter().any(is_foreign));
+        let linger = if is_needed {
+            RETENTION
+        } else {
+            step.settings.resolve_after
         };
-        if open.is_new {
-            let (key, labels) = (Group::key(&name), open.headline().labels.clone());
-            open.add(Subject::Key(key), key, ledger.clock);
-            open.edit().note_labels(
-                Some(&name),
-                labels.iter().map(|(name, value)| (&**name, &**value)),
-            );
-        }
-        let status = match shortage(open.headline()) {
-            Some(own) if own.due.is_some() => {
-                let is_empty = census[own.domain].listed() == 0;
-                let detail = own.describe(census, is_empty && open.headline().is_scaled_to_zero());
-                let state = (groups::needed(&own.group) - own.working, detail);
-                open.is_changed |= state.1 != open.detail;
-                (open.weight, open.detail) = state;
-                Status::Failing
+        recovery::refresh(open, now, linger, |_, member| {
+            match groups.short.get(&member.key) {
+                Some(own) if own.due.is_some() && !step.view.excuses(own.key, &own.labels) => {
+                    Status::Failing
+                }
+                None if needing_hosts.contains(&member.key) => Status::Well,
+                _ => Status::Withdrawn,
             }
-            None if needing_hosts.contains(&*name) => Status::Well,
-            _ => Status::Withdrawn,
-        };
-        recovery::refresh(
-            open,
-            (ledger.clock, step.time),
-            step.settings.resolve_after,
-            |_, _| status,
-        );
+        });
+        has_left |= open.members.len() < before;
+        let (short, is_lone) = (groups.failing_in(open), !open.has_several_groups());
+        if let Some(first) = short.first() {
+            let has_left_healthy = open.headline().is_scaled_to_zero()
+                && short.iter().all(|own| census[own.domain].listed() == 0);
+            let detail = shortages::describe(census, &short, is_lone, has_left_healthy);
+            open.is_changed |= detail != open.detail;
+            open.detail = detail;
+            if is_lone {
+                open.weight = groups::needed(&first.group) - first.working;
+            }
+        }
     }
+    has_left
 }

@@ -1,7 +1,9 @@
 //! Moves hosts into incidents, and from one incident to the next.
 
+use std::collections::BTreeMap;
+
 use foldhash::HashMap;
-use heartprobe_fleet::Fleet;
+use heartprobe_fleet::{Fleet, Group};
 use probe_common::index::TargetIndex;
 
 use super::ledger::Ledger;
@@ -95,6 +97,36 @@ pub fn add_unlisted(open: &mut OpenIncident, missing: &Missing, clock: Clock) {
     for theirs in &missing.sources {
         open.edit().groups.extend(theirs.groups.iter().cloned());
         open.edit().note_labels(None, theirs.values.iter());
+    }
+}
+
+/// Moves groups with their labels into an incident, and out of those that it absorbs.
+pub fn add_groups<'a>(
+    ledger: &mut Ledger,
+    at: usize,
+    groups: impl Iterator<Item = (&'a str, &'a BTreeMap<String, String>)>,
+) {
+    let (open, mut added) = (&mut ledger.open[at], Vec::new());
+    let successor = open.headline().clone();
+    for (name, labels) in groups {
+        let (key, labels) = (Group::key(name), labels.iter().chain(&successor.labels));
+        open.add(Subject::Key(key), key, ledger.clock);
+        open.edit()
+            .note_labels(Some(name), labels.map(|(name, value)| (&**name, &**value)));
+        added.push(Subject::Key(key));
+    }
+    for earlier in (0..at).take_while(|_| !added.is_empty()) {
+        let open = &mut ledger.open[earlier];
+        if successor.absorbs.contains(&open.headline().id) {
+            for &group in &added {
+                hand_over(open, group, &successor);
+            }
+            // Rules also select by the labels of hosts, which an overflow does not read again.
+            if open.count() == 0 && successor.short_group() == open.headline().short_group() {
+                let values = open.incident.values.clone();
+                ledger.open[at].edit().note_labels(None, values.iter());
+            }
+        }
     }
 }
 

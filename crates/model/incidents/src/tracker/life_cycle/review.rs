@@ -100,7 +100,8 @@ fn update_members(
             .get(&member.key)
             .map_or(headline.service.as_slice(), Vec::as_slice);
         let status = || {
-            status::of_services(known, headline, host, named)
+            status::of_spare(known, groups, headline, host)
+                .or_else(|| status::of_services(known, headline, host, named))
                 .unwrap_or_else(|| status::of_host(known, headline, has_flapped, host, member))
         };
         // This saves looking up each host of a dead site. The simulations verify the shortcut.

@@ -1,6 +1,7 @@
 //! Exchanges the status of members with monitors whose lists may differ.
 
 use foldhash::HashMap;
+use heartprobe_fleet::Group;
 
 use super::ledger::Ledger;
 use crate::{
@@ -8,7 +9,8 @@ use crate::{
     shared::MAX_SHARED,
     tracker::{
         clocks::known::KnownHosts,
-        values::{Member, OpenIncident, Status, Step},
+        grouping::peers::ELASTIC_HOSTS,
+        values::{Member, OpenIncident, SEVERAL_GROUPS, Status, Step, Subject},
     },
 };
 
@@ -44,6 +46,10 @@ impl PeerStatus {
 
     /// A host that `left_down` here may have left everywhere, so only its key proves a recovery.
     pub fn of(&self, member: &Member, left_down: bool) -> Option<Status> {
+        // Release 0.5.0 has saved it as a member. Now the hosts themselves join.
+        if member.key == ELASTIC_HOSTS {
+            return Some(Status::Well);
+        }
         let rest = self.rest.filter(|&rest| rest != Status::Well || !left_down);
         self.by_key.get(&member.key).copied().or(rest)
     }
@@ -53,7 +59,7 @@ pub fn share(known: KnownHosts<'_>, ledger: &mut Ledger) -> SharedOutages {
     let outages = ledger
         .open
         .iter_mut()
-        .filter(|open| open.headline().is_outage_of_hosts());
+        .filter(|open| open.headline().is_outage_of_hosts() || open.has_several_groups());
     let members = outages.map(|open| {
         let members = open
             .shared
@@ -79,25 +85,48 @@ pub fn share(known: KnownHosts<'_>, ledger: &mut Ledger) -> SharedOutages {
 }
 
 fn members_to_share(known: KnownHosts<'_>, open: &OpenIncident) -> SharedMembers {
-    let affected = open.hosts().filter(|(_, own)| own.is_affected);
-    let affected: Vec<_> = affected
-        .map(|(host, own)| (own.key, known.address(host)))
+    let affected = || open.hosts().filter(|(_, own)| own.is_affected);
+    let has_group = |is_elastic| {
+        known.fleet.groups.iter().any(|own| {
+            own.min_up.is_some() == is_elastic && open.incident.groups.contains(&*own.name)
+        })
+    };
+    let is_mixed = open.incident.groups.len() > 1
+        && !open.has_several_groups()
+        && has_group(true)
+        && has_group(false);
+    let has_elastic = is_mixed && affected().any(|(host, _)| known.is_elastic(host));
+    let affected: Vec<_> = has_elastic
+        .then_some((ELASTIC_HOSTS, None))
+        .into_iter()
+        .chain(affected().map(|(host, own)| (own.key, known.address(host))))
         .take(MAX_SHARED)
         .collect();
     let well = open.hosts().filter(|&(host, own)| {
         !own.is_affected
-            && !known.is_elastic(host)
+            && !(known.is_elastic(host) && known.clocks.symptom(host).is_some())
             && *known.clocks.condition(host) != HostCondition::Maintenance
     });
     let well: Vec<_> = well
         .map(|(_, own)| own.key)
+        .chain((is_mixed && !has_elastic).then_some(ELASTIC_HOSTS))
         .take(MAX_SHARED - affected.len())
         .collect();
+    let mut groups = open.incident.groups.clone();
+    if open.has_several_groups() {
+        groups.retain(|name| {
+            open.members
+                .get(&Subject::Key(Group::key(name)))
+                .is_some_and(|own| own.is_affected)
+        });
+        // An empty set would say that the names did not fit.
+        groups.insert(SEVERAL_GROUPS.to_owned());
+    }
     SharedMembers {
         is_truncated: affected.len() + well.len() == MAX_SHARED,
         affected,
         well,
-        groups: open.incident.groups.clone(),
+        groups,
         values: open.incident.values.clone(),
     }
 }

@@ -7,7 +7,7 @@ use crate::{
     Headline, HostCondition, Incident, IncidentKind, Pattern, Symptom,
     tracker::{
         clocks::{host::HostState, known::KnownHosts},
-        due::groups::Groups,
+        due::{elastic, groups::Groups},
         values::{Member, Past, Status, Step, Topic},
     },
 };
@@ -42,7 +42,6 @@ pub fn of_host(
         };
     };
     match topic.kind {
-        _ if known.is_elastic(host) => Status::Withdrawn,
         _ if is_ticket && known.clocks.history(host).past == Past::Answered => Status::Well,
         IncidentKind::Unwatched if !kind.is_silence() => unclear,
         IncidentKind::Unwatched if known.reaches(headline, host) => Status::Failing,
@@ -75,6 +74,30 @@ pub fn of_host(
     }
 }
 
+/// Returns the status of a host whose symptom `min_up` excuses.
+pub fn of_spare(
+    known: KnownHosts<'_>,
+    groups: &Groups,
+    headline: &Headline,
+    host: TargetIndex,
+) -> Option<Status> {
+    if !known.is_elastic(host) {
+        return None;
+    }
+    let (fleet, kind) = (
+        known.fleet,
+        Topic::of_condition(known.clocks.condition(host))?.kind,
+    );
+    if headline.pattern != Pattern::Outage || !elastic::heeds(fleet, host, headline.kind) {
+        return Some(Status::Withdrawn);
+    }
+    if !elastic::heeds(fleet, host, kind) {
+        return Some(Status::Well);
+    }
+    let is_out = kind.is_outage() && known.clocks.symptom(host).is_some();
+    (is_out && !groups.elastic.needs(fleet, host)).then_some(Status::Withdrawn)
+}
+
 /// Returns the status of a host that answers, by the services that an incident has `named`.
 pub fn of_services(
     known: KnownHosts<'_>,
@@ -82,10 +105,7 @@ pub fn of_services(
     host: TargetIndex,
     named: &[String],
 ) -> Option<Status> {
-    let state = known
-        .clocks
-        .get(host)
-        .filter(|_| !named.is_empty() && !known.is_elastic(host))?;
+    let state = known.clocks.get(host).filter(|_| !named.is_empty())?;
     let kind = known
         .clocks
         .symptom(host)
@@ -102,7 +122,7 @@ pub fn of_services(
     }
 }
 
-/// A removed host keeps its page open while its group has no working host, or rule 3 counts it.
+/// A removed host keeps its page open while its group lacks working hosts, or rule 3 counts it.
 pub fn of_removed(
     known: KnownHosts<'_>,
     groups: &Groups,
@@ -121,21 +141,19 @@ pub fn of_removed(
             Status::Withdrawn
         };
     };
-    let group = incident
-        .groups
-        .iter()
-        .find(|name| Group::key(name) == record.group);
+    let short = groups.short.get(&record.group).map(|own| &*own.group.name);
+    let mut named = incident.groups.iter().map(String::as_str);
+    let group = short.or_else(|| named.find(|name| Group::key(name) == record.group));
     let mut labels = record
         .removed
         .as_ref()
         .map_or(&headline.labels, |own| &own.labels)
         .clone();
-    labels.extend(group.map(|name| ("group".to_owned(), name.clone())));
+    labels.extend(group.map(|name| ("group".to_owned(), name.to_owned())));
     let is_page = headline.kind.is_outage() && headline.pattern == Pattern::Outage;
     if step.view.excuses(member.key, &labels) {
         Status::Withdrawn
-    } else if record.removed.is_some()
-        || is_page && group.is_some_and(|name| groups.has_none_up(name))
+    } else if record.removed.is_some() || is_page && group.is_some_and(|name| groups.is_short(name))
     {
         Status::Failing
     } else if record.left.is_none() || group.is_some_and(|name| known.fleet.is_incomplete(name)) {

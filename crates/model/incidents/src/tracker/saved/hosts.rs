@@ -15,6 +15,7 @@ use crate::{
             Due,
             deadlines::Deadlines,
             departures,
+            elastic::ElasticGroups,
             groups::{GroupMemory, Groups},
             standing::Standing,
         },
@@ -32,6 +33,7 @@ pub struct SavedHosts {
     departed: SavedRecords,
     groups: GroupHistory,
     group_memories: BTreeMap<String, GroupMemory>,
+    elastic_groups: ElasticGroups,
     moves: BTreeMap<u64, u64>,
     /// An older release drops this field, which shows that the register's file is outdated.
     pub has_register: bool,
@@ -161,6 +163,7 @@ impl SavedHosts {
                 none_up: due.groups.times.clone(),
             },
             group_memories: due.groups.memories.clone(),
+            elastic_groups: due.groups.elastic.clone(),
             moves: known.inventory.moves.clone(),
             has_register: true,
             register: None,
@@ -169,11 +172,9 @@ impl SavedHosts {
 
     pub fn restore(self) -> (Inventory, Due) {
         let records = Records(self.departed.iter().collect());
-        let mut groups = Groups {
-            times: self.groups.none_up,
-            memories: self.group_memories,
-            ..Groups::default()
-        };
+        let mut groups = Groups::default();
+        (groups.times, groups.memories) = (self.groups.none_up, self.group_memories);
+        groups.elastic = self.elastic_groups;
         if !self.has_register {
             // Older releases also list the groups that were emptied long ago, which must not page
             // now.

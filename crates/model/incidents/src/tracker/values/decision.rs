@@ -1,6 +1,6 @@
 //! Who is notified of which hosts.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use heartprobe_fleet::TargetId;
 use probe_common::index::TargetIndex;
@@ -31,7 +31,24 @@ pub struct RemovedHost {
     pub since: u64,
 }
 
-/// A decision to notify people of some hosts.
+/// Whom a page for a whole group reaches. Without hosts, their labels can no longer tell.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Recipient {
+    pub owner: Option<String>,
+    pub severity: Severity,
+    pub labels: BTreeMap<String, String>,
+}
+
+/// A group that lacks hosts, for one of its owners.
+#[derive(Clone)]
+pub struct ShortGroup {
+    pub key: u64,
+    pub name: Arc<str>,
+    pub recipient: Recipient,
+    pub has_left_healthy: bool,
+}
+
+/// A decision to notify people of some hosts, or of whole groups.
 #[derive(Clone)]
 pub struct Decision {
     pub rule: Rule,
@@ -40,6 +57,7 @@ pub struct Decision {
     pub hosts: Vec<TargetIndex>,
     /// Hosts that the fleet no longer has, with their keys.
     pub removed: Vec<(u64, RemovedHost)>,
+    pub groups: Vec<ShortGroup>,
     pub elsewhere: Option<[u32; 2]>,
 }
 
@@ -51,6 +69,7 @@ impl Decision {
             scope,
             hosts,
             removed: Vec::new(),
+            groups: Vec::new(),
             elsewhere: None,
         }
     }

@@ -12,6 +12,10 @@ use crate::{Headline, Incident};
 /// How many references it keeps.
 pub const REFERENCES: usize = 10;
 
+/// The group in the scope of a page for several groups. With a scope that has hosts, such as
+/// `fleet`, release 0.5.0 would take dead hosts for members, and end the page when they recover.
+pub const SEVERAL_GROUPS: &str = "*";
+
 /// Growth pages again once it reaches both this factor and the following number of new members.
 const GROWTH_FACTOR: u32 = 4;
 const MIN_GROWTH: u32 = 10;
@@ -20,7 +24,7 @@ const MIN_GROWTH: u32 = 10;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Subject {
     Host(TargetIndex),
-    /// By its key: a job, a path, a host that the fleet lacks, or one that has restarted.
+    /// By its key: a job, a path, a group, a host that the fleet lacks, or one that has restarted.
     Key(u64),
 }
 
@@ -168,6 +172,10 @@ impl OpenIncident {
 
     pub fn headline(&self) -> &Headline {
         &self.incident.headline
+    }
+
+    pub fn has_several_groups(&self) -> bool {
+        self.headline().short_group() == Some(SEVERAL_GROUPS)
     }
 
     pub fn edit(&mut self) -> &mut Incident {

@@ -111,7 +111,7 @@ fn of_incident(
         let groups = fleet.groups.iter().zip(overview.targets_by_state());
         for (group, counts) in groups.filter(|(own, _)| incident.groups.contains(&*own.name)) {
             let works = counts[State::Up as usize] + counts[State::Overloaded as usize] > 0;
-            if works && until_up && incident.headline.short_group().is_some() {
+            if works && until_up && incident.keys.contains(&Group::key(&group.name)) {
                 return Err(RequestError::GroupStillWorks(group.name.to_string()));
             }
             if !works && !absent.is_empty() {
