@@ -32,11 +32,11 @@ pub struct Settings {
     pub min_up: Option<MinUp>,
 }
 
-/// Makes one group elastic.
+/// Makes groups elastic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MinUp {
-    /// An index into [`fleet::GROUPS`].
-    pub group: usize,
+    /// Indexes into [`fleet::GROUPS`].
+    pub groups: Set,
     pub hosts: u32,
 }
 
@@ -59,9 +59,18 @@ impl Settings {
         (1 << self.monitors) - 1
     }
 
-    /// Returns the hosts of the elastic group.
+    /// Returns the hosts of the elastic groups.
     pub fn elastic(&self) -> Set {
-        self.min_up.map_or(0, |min| fleet::IN_GROUP[min.group])
+        let groups = fleet::members(self.min_up.map_or(0, |min| min.groups));
+        groups.map(|group| fleet::IN_GROUP[group]).sum()
+    }
+
+    pub fn min_up_of(&self, group: usize) -> Option<u32> {
+        Some(
+            self.min_up
+                .filter(|min| fleet::has(min.groups, group))?
+                .hosts,
+        )
     }
 
     pub const fn is_majority(&self, monitors: Set) -> bool {

@@ -42,6 +42,12 @@ impl Alert<'_> {
         matches!(&*self.notice.rule, "none_up" | "min_up")
     }
 
+    /// Returns whether it says that some hosts of a group work, but too few.
+    pub fn leaves_some_working(&self) -> bool {
+        let text = &self.notice.summary;
+        self.notice.rule == "min_up" && !text.contains(": no host") && !text.contains(": 0 of")
+    }
+
     /// Returns whether it says that its hosts do not answer, or cannot be asked.
     pub fn is_about_hosts(&self) -> bool {
         matches!(&*self.notice.kind, "down" | "unwatched")
@@ -103,6 +109,8 @@ impl Alert<'_> {
     pub fn moved(&self, facts: &Facts) -> Set {
         if self.notice.scope.contains(SPARE) {
             !facts.moved
+        } else if self.notice.scope == "group=*" && self.notice.summary.contains(SPARE) {
+            ALL
         } else {
             facts.moved
         }
@@ -195,7 +203,12 @@ pub fn collect<'a>(scenario: &Scenario, messages: &'a [Message]) -> Vec<Alert<'a
             Some(alert) => alert.end = Some(message),
             None if message.is_start() => {
                 let terms = notice.scope.split(',');
-                let scope = terms.fold(ALL, |all, term| all & hosts_of(term, &labelled));
+                let scope = if notice.scope == "group=*" {
+                    let words = notice.summary.split([' ', ',']);
+                    words.fold(0, |all, word| all | labelled("group", word))
+                } else {
+                    terms.fold(ALL, |all, term| all & hosts_of(term, &labelled))
+                };
                 let labels = notice.labels.iter();
                 alerts.push(Alert {
                     starts: vec![message],

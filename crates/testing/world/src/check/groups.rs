@@ -1,5 +1,7 @@
 //! Rule 5: a group pages when too few of its hosts work.
 
+use std::collections::BTreeSet;
+
 use super::{
     DELIVERY, DETECTION, MINUTE, Promise, Violation,
     alerts::Alert,
@@ -18,13 +20,18 @@ pub fn check(truth: &Truth<'_>, alerts: &[Alert<'_>]) -> Vec<Violation> {
     let needless = alerts
         .iter()
         .filter_map(|alert| check_min_up_page(truth, alert));
-    missed.chain(needless).collect()
+    let lost = (0..GROUPS.len()).filter_map(|group| check_last_hosts(truth, alerts, group));
+    missed
+        .chain(lost)
+        .chain(needless)
+        .chain(check_sharing(truth, alerts))
+        .collect()
 }
 
 fn check_shortage(truth: &Truth<'_>, alerts: &[Alert<'_>], group: usize) -> Option<Violation> {
     let (hosts, settings) = (IN_GROUP[group], truth.scenario.settings);
-    let min_up = settings.min_up.filter(|min| min.group == group);
-    let needed = min_up.map_or(1, |min| min.hosts);
+    let min_up = settings.min_up_of(group);
+    let needed = min_up.unwrap_or(1);
     // For how long too few hosts have worked, and too few even with those that have an allowance.
     let (mut short, mut hopeless) = (0, 0);
     let (mut overdue, mut has_worked) = (0, false);
@@ -49,7 +56,9 @@ fn check_shortage(truth: &Truth<'_>, alerts: &[Alert<'_>], group: usize) -> Opti
             alert.is_page()
                 && alert.is_open(now)
                 && alert.hosts & hosts != 0
-                && (min_up.is_none() || alert.is_about_a_group())
+                && (min_up.is_none()
+                    || alert.is_about_a_group()
+                    || alert.notice.kind != "loss" && spare_hosts(truth, alert) & hosts == 0)
         };
         overdue = if is_due && !alerts.iter().any(covers) {
             overdue + 1
@@ -66,21 +75,96 @@ fn check_shortage(truth: &Truth<'_>, alerts: &[Alert<'_>], group: usize) -> Opti
     None
 }
 
-/// An elastic group pages only below its `min_up`.
-fn check_min_up_page(truth: &Truth<'_>, alert: &Alert<'_>) -> Option<Violation> {
-    let min_up = truth
+/// The death of the last hosts of an elastic group pages at once, even if it has paged for having
+/// too few.
+fn check_last_hosts(truth: &Truth<'_>, alerts: &[Alert<'_>], group: usize) -> Option<Violation> {
+    truth
         .scenario
         .settings
-        .min_up
-        .filter(|_| alert.notice.rule == "min_up")?;
+        .min_up_of(group)
+        .filter(|&min| min > 0)?;
+    let (hosts, mut overdue) = (IN_GROUP[group], 0);
+    let renamed = truth.scenario.hosts_with(Fault::RenameGroup);
+    for (now, facts) in (0..).zip(&truth.seconds) {
+        let dead = facts.dead & facts.accountable() & !(facts.relisted | facts.moved | renamed);
+        let covers = |alert: &Alert<'_>| {
+            alert.is_page()
+                && alert.is_open(now)
+                && alert.hosts & hosts != 0
+                && !alert.leaves_some_working()
+        };
+        let is_owed = facts.has_sound_majority && dead & hosts == hosts;
+        overdue = if is_owed && !alerts.iter().any(covers) {
+            overdue + 1
+        } else {
+            0
+        };
+        if overdue > DETECTION + DELIVERY {
+            let text = format!(
+                "all of group {} is dead, and no page says so",
+                GROUPS[group]
+            );
+            return Some(Promise::EmergencyPages.broken(now, text));
+        }
+    }
+    None
+}
+
+/// Returns how many hosts of a group certainly worked when an alert was written.
+fn working(truth: &Truth<'_>, alert: &Alert<'_>, group: usize) -> u32 {
     let missing = |own: &Facts| own.maybe_failing() | !own.listed_everywhere | own.moved;
-    let working =
-        (IN_GROUP[min_up.group] & !truth.believed(alert.written, DETECTION, missing)).count_ones();
-    (working >= min_up.hosts).then(|| {
-        let text = format!(
-            "group {} pages, but {working} hosts work",
-            GROUPS[min_up.group]
-        );
-        Promise::NoFalsePage.broken(alert.written, text)
+    (IN_GROUP[group] & !truth.believed(alert.written, DETECTION, missing)).count_ones()
+}
+
+/// Returns the hosts that cannot justify an alert, because `min_up` excuses them.
+pub fn spare_hosts(truth: &Truth<'_>, alert: &Alert<'_>) -> Set {
+    let is_spare = |&group: &usize| match truth.scenario.settings.min_up_of(group) {
+        None => false,
+        Some(0) => true,
+        Some(_) if alert.notice.kind == "loss" => false,
+        Some(min) if matches!(&*alert.notice.rule, "min_up" | "still_down") => {
+            working(truth, alert, group) >= min
+        }
+        Some(_) => working(truth, alert, group) > 0,
+    };
+    (0..GROUPS.len())
+        .filter(is_spare)
+        .map(|group| IN_GROUP[group])
+        .sum()
+}
+
+/// A page for groups names none that has its `min_up`.
+fn check_min_up_page(truth: &Truth<'_>, alert: &Alert<'_>) -> Option<Violation> {
+    (alert.notice.rule == "min_up" && spare_hosts(truth, alert) & alert.scope != 0).then(|| {
+        alert.breaks(
+            Promise::NoFalsePage,
+            alert.written,
+            "names a group that has enough hosts",
+        )
     })
+}
+
+/// Groups of one owner that are due together, and in the same way, share a page.
+fn check_sharing(truth: &Truth<'_>, alerts: &[Alert<'_>]) -> Option<Violation> {
+    let mut seen = BTreeSet::new();
+    let mut pages = alerts
+        .iter()
+        .filter(|own| own.is_about_a_group() && own.notice.total == 0);
+    let second = pages.find(|own| {
+        let notice = own.notice;
+        let owner = notice
+            .labels
+            .get("team")
+            .filter(|_| truth.scenario.settings.owners);
+        let way = (
+            own.leaves_some_working(),
+            notice.summary.contains("left healthy"),
+        );
+        truth.is_calm(0..=own.written) && !seen.insert((own.written, owner, way))
+    })?;
+    Some(second.breaks(
+        Promise::FewPages,
+        second.written,
+        "should share the page of another group",
+    ))
 }

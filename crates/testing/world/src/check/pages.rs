@@ -47,11 +47,7 @@ fn accused(truth: &Truth<'_>, alert: &Alert<'_>) -> Set {
         let behind = with_children(own.in_maintenance & cutting) & !own.maybe_unwatched;
         (own.in_maintenance | behind & !alone) & !absent
     });
-    // The hosts of an elastic group page only as a group.
-    let elastic = if alert.notice.rule == "min_up" {
-        0
-    } else {
-        truth.scenario.settings.elastic() & !truth.ever(0..=alert.written, |own| own.moved)
-    };
+    let elastic =
+        super::groups::spare_hosts(truth, alert) & !truth.ever(0..=alert.written, |own| own.moved);
     alert.suspects(truth) & !elastic & !excused
 }

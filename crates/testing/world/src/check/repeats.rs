@@ -90,6 +90,7 @@ fn repeats(truth: &Truth<'_>, earlier: &Alert<'_>, alert: &Alert<'_>) -> bool {
         && (earlier.scope, earlier.hosts) == (alert.scope, alert.hosts)
         && earlier.is_about_a_group() == alert.is_about_a_group()
         && (!alert.is_about_a_group() || old.scope == new.scope)
+        && (!earlier.leaves_some_working() || alert.leaves_some_working())
         && has_same_symptom(earlier, alert);
     if !is_same || alert.scope == 0 {
         return false;

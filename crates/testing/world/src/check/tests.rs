@@ -187,3 +187,11 @@ fn elastic_group_must_page_only_below_min_up() {
     assert_breaks(&short, &enough, &[Promise::NoFalsePage]);
     assert_breaks(ONE_DEATH, &enough, &[Promise::NoFalsePage]);
 }
+
+#[test]
+fn last_hosts_of_an_elastic_group_must_page_at_once() {
+    let [silent, needed] = [0, 1].map(|hosts| {
+        format!("min_up=ldap:{hosts} incident_after=05:00\n00:40 power-off group=ldap for=01:10")
+    });
+    assert_breaks(&silent, &needed, &[Promise::EmergencyPages]);
+}

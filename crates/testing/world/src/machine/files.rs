@@ -44,7 +44,9 @@ pub fn write_config(folder: &Path, scenario: &Scenario, groups: GroupSettings) {
         config["defaults"]["incident_after"] = format!("{time}s").into();
     }
     if let Some(min) = settings.min_up {
-        config["groups"][min.group]["min_up"] = min.hosts.into();
+        for group in crate::fleet::members(min.groups) {
+            config["groups"][group]["min_up"] = min.hosts.into();
+        }
     }
     if settings.owners {
         config["incidents"]["owner_label"] = "team".into();

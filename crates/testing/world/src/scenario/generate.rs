@@ -80,7 +80,10 @@ impl Dice {
         let group = self.0.random_range(1..IN_GROUP.len());
         let size = IN_GROUP[group].count_ones();
         let hosts = self.pick(&[0, 1, size / 2, size * 3 / 4, size - 1, size]);
-        MinUp { group, hosts }
+        MinUp {
+            groups: 1 << group,
+            hosts,
+        }
     }
 
     fn event(&mut self, fault: Fault, earlier: &[Event], settings: &Settings) -> Event {

@@ -22,12 +22,16 @@ fn seconds(text: &str) -> Result<Seconds> {
 }
 
 fn min_up(text: &str) -> Result<MinUp> {
-    let (name, hosts) = text
+    let (names, hosts) = text
         .split_once(':')
         .context("expected min_up=GROUP:HOSTS")?;
-    let group = GROUPS.iter().position(|&group| group == name);
+    let mut groups = 0;
+    for name in names.split('+') {
+        let group = GROUPS.iter().position(|&group| group == name);
+        groups |= 1 << group.with_context(|| format!("there is no group {name:?}"))?;
+    }
     Ok(MinUp {
-        group: group.with_context(|| format!("there is no group {name:?}"))?,
+        groups,
         hosts: hosts.parse()?,
     })
 }
@@ -51,8 +55,9 @@ impl fmt::Display for Scenario {
         if settings.lists_late > 0 {
             write!(f, " lists_late={}", clock_time(settings.lists_late))?;
         }
-        if let Some(MinUp { group, hosts }) = settings.min_up {
-            write!(f, " min_up={}:{hosts}", GROUPS[group])?;
+        if let Some(MinUp { groups, hosts }) = settings.min_up {
+            let names: Vec<_> = members(groups).map(|group| GROUPS[group]).collect();
+            write!(f, " min_up={}:{hosts}", names.join("+"))?;
         }
         self.events
             .iter()
