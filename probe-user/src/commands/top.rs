@@ -70,7 +70,7 @@ impl TopArgs {
         runtime()?.block_on(async {
             let mut stop = stop_signal()?;
             show(api, TopMode::Fleet, async move {
-                stop.recv().await.unwrap_or_default()
+                stop.recv().await.unwrap_or_default();
             })
             .await
         })?;

@@ -366,7 +366,7 @@ impl FleetHistory {
                 .chain(maintenance.open_spans(&update.membership)),
         );
         let journal = Journal::visit(folder, since, |span| {
-            self.spans.add(span, &mut self.numbers)
+            self.spans.add(span, &mut self.numbers);
         })?;
         self.damage.extend(journal.damage);
         for span in latest {
