@@ -1,7 +1,11 @@
 //! Finds the targets and services that a rule with `trigger: verdicts` may act on.
 
 use heartprobe_fleet::{Fleet, ServiceId};
-use heartprobe_live::{events::Subject, overview::Overview, parent_windows::ParentWindows};
+use heartprobe_live::{
+    events::Subject,
+    overview::Overview,
+    parent_windows::{GRACE, ParentWindows},
+};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::State;
 use probe_common::index::{ServiceIndex, TargetIndex};
@@ -85,7 +89,7 @@ impl RuleView<'_> {
                 index: SubjectIndex::Target(index),
                 reason: rule.reason(state, is_lossy, in_maintenance)?,
                 since: verdict.since(),
-                in_maintenance: in_maintenance || parents.cover(overview, index),
+                in_maintenance: in_maintenance || self.waits_for_parent(&parents, index),
                 is_observed: self.observation.is_enough(index, None, state, self.now),
             })
         })
@@ -112,11 +116,31 @@ impl RuleView<'_> {
                 index: SubjectIndex::Service(index),
                 reason: self.rule.reason(state, false, in_maintenance)?,
                 since: verdict.since(),
-                in_maintenance: in_maintenance || parents.cover(overview, target),
+                in_maintenance: in_maintenance || self.waits_for_parent(&parents, target),
                 is_observed: self
                     .observation
                     .is_enough(target, Some(service), state, self.now),
             })
+        })
+    }
+
+    fn waits_for_parent(&self, parents: &ParentWindows, host: TargetIndex) -> bool {
+        !self.overview.maintenance.is_empty()
+            && (parents.cover(self.overview, host) || self.has_returning_ancestor(host))
+    }
+
+    /// A monitor that has just started has not seen the cut, but knows when the parent came back.
+    fn has_returning_ancestor(&self, host: TargetIndex) -> bool {
+        let (overview, fleet) = (self.overview, &self.overview.fleet);
+        let parents = fleet
+            .target(host)
+            .map_or(&[][..], |own| fleet.parents(own.class));
+        parents.iter().flatten().any(|&parent| {
+            let (verdict, window) = (overview.verdict(parent), overview.maintenance.get(&parent));
+            verdict.state().is_up()
+                && self.now < verdict.since() + GRACE
+                && window.is_some_and(|window| !window.is_until_up())
+                || self.has_returning_ancestor(parent)
         })
     }
 
