@@ -16,7 +16,7 @@ use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::State;
 use probe_common::index::{ClassIndex, TargetIndex};
 
-use crate::{overview::Overview, verdicts::Verdict};
+use crate::{maintenance::window_of_host, overview::Overview, verdicts::Verdict};
 
 /// For how long a window still covers hosts after their parent has returned.
 pub const GRACE: Duration = Duration::from_mins(1);
@@ -184,6 +184,9 @@ fn cutting_parents(overview: &Overview<'_>) -> (Vec<TargetIndex>, Duration) {
         match verdict.state() {
             // A host is dead only if it was silent while its parent answered.
             State::Dead => {}
+            // Its own window explains its silence.
+            State::Critical | State::Unknown
+                if window_of_host(&overview.maintenance, host).is_some() => {}
             State::Critical | State::Unknown => tally.silent_since.push(verdict.since()),
             _ => tally.others += usize::from(fleet.judges(host)),
         }
