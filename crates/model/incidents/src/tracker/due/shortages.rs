@@ -207,7 +207,10 @@ fn unreported<'a>(
         }
         let lack = Lack::stated_by(open.headline());
         let still_holds = |own: &&Shortage| match lack {
-            Lack::NoneWorking => true,
+            // The group may have regained a few hosts since, and lost them again.
+            Lack::NoneWorking => age_of_later_loss(facts, own).is_none_or(|age| {
+                facts.step.age_of(open.headline().opened) <= age + facts.step.settings.resolve_after
+            }),
             Lack::TooFew => {
                 own.working > 0 || own.hosts.maintained > 0 || has_waiting_hosts(facts, own)
             }
@@ -245,6 +248,16 @@ fn unreported<'a>(
     due.into_values().collect()
 }
 
+/// Returns how long ago an elastic group lost its last host, if it was already short by then. A
+/// monitor that was away finds both at once, and cannot tell when they happened.
+fn age_of_later_loss(facts: &Facts<'_>, shortage: &Shortage) -> Option<Duration> {
+    let (groups, name) = (facts.groups, &shortage.group.name);
+    let age = facts
+        .clock
+        .saturating_sub(groups.elastic.none_up_since(name)?);
+    (age + MAX_VERDICT_WAIT < facts.step.age_of(groups.since(name))).then_some(age)
+}
+
 /// Returns those of the `named` groups whose last hosts a page counts. The census cannot tell
 /// that once hosts have been removed.
 fn reported_by<'a>(
@@ -256,9 +269,12 @@ fn reported_by<'a>(
     let grown = Duration::from_millis(open.incident.last_growth()) + MAX_VERDICT_WAIT;
     let is_growing = LazyCell::new(|| open.count() > open.incident.affected);
     named.retain(|own| {
+        let emptied = age_of_later_loss(facts, own)
+            .map(|age| Duration::from_millis(facts.step.time).saturating_sub(age));
+        let short = Duration::from_millis(facts.groups.since(&own.group.name));
         own.hosts.reaches_all_owners()
-            && (open.headline().rule == Rule::NoneUp
-                || grown >= Duration::from_millis(facts.groups.since(&own.group.name))
+            && (open.headline().rule == Rule::NoneUp && emptied.is_none()
+                || grown >= short.max(emptied.unwrap_or_default())
                 || *is_growing)
     });
     let mut unseen: HashMap<_, _> = named.iter().map(|&own| (own.domain, own)).collect();
