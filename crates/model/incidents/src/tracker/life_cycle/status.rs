@@ -43,7 +43,8 @@ pub fn of_host(
     };
     match topic.kind {
         _ if is_ticket && known.clocks.history(host).past == Past::Answered => Status::Well,
-        IncidentKind::Unwatched if !kind.is_silence() => unclear,
+        // Its service may have failed again.
+        IncidentKind::Unwatched if !kind.is_silence() => Status::Unclear,
         IncidentKind::Unwatched if known.reaches(headline, host) => Status::Failing,
         // A tunnel that comes up and passes nothing is still the same outage.
         IncidentKind::Down
