@@ -104,7 +104,7 @@ fn members_to_share(known: KnownHosts<'_>, open: &OpenIncident) -> SharedMembers
         .collect();
     let well = open.hosts().filter(|&(host, own)| {
         !own.is_affected
-            && !(known.is_elastic(host) && known.clocks.symptom(host).is_some())
+            && (!known.is_elastic(host) || known.clocks.symptom(host).is_none())
             && *known.clocks.condition(host) != HostCondition::Maintenance
     });
     let well: Vec<_> = well
