@@ -4,7 +4,7 @@
 //! A dead host stays `dead` while its link or route is gone. If that lasts for `dead_after` pings,
 //! the verdict is stale too, and rules wait for fresh pings.
 
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::{cell::Cell, collections::HashMap, sync::Arc, time::Duration};
 
 use heartprobe_cluster::stale_votes::StaleVotes;
 use heartprobe_fleet::{Class, Fleet, Service};
@@ -33,6 +33,8 @@ pub struct Observation {
     completed: HashMap<Arc<str>, Moment>,
     /// In ascending order.
     dead: Arc<Vec<(TargetIndex, DeadHost)>>,
+    /// The position in `dead` after the last host that was found.
+    cursor: Cell<usize>,
     stale_votes: Arc<StaleVotes>,
 }
 
@@ -135,6 +137,16 @@ impl Observation {
         self.dead = other.dead.clone();
     }
 
+    /// Rules ask for the hosts in ascending order, which spares most searches.
+    fn dead_host(&self, target: TargetIndex) -> Option<&DeadHost> {
+        let mut position = self.cursor.get();
+        if self.dead.get(position).is_none_or(|own| own.0 != target) {
+            position = self.dead.binary_search_by_key(&target, |own| own.0).ok()?;
+        }
+        self.cursor.set(position + 1);
+        Some(&self.dead[position].1)
+    }
+
     /// Returns whether a target, or one of its services, has been observed for so long at `now` that it would have left this
     /// state if it were alive.
     pub fn is_enough(
@@ -150,10 +162,8 @@ impl Observation {
         let since = self.moved.get(&target).copied().unwrap_or(self.since);
         let completed = self.completed.get(&self.fleet.group_of(known).name);
         let since = since.max(completed.copied().unwrap_or_default());
-        let position = self.dead.binary_search_by_key(&target, |own| own.0);
-        let own = position
-            .ok()
-            .map(|position| &self.dead[position].1)
+        let own = self
+            .dead_host(target)
             .filter(|host| host.pings.state == State::Dead || !self.stale_votes.are_shared());
         let is_stale = match own {
             Some(host) => service.is_none() && !host.is_fresh(self.fleet.class_of(known), now),
