@@ -137,7 +137,7 @@ impl ParentWindows {
 }
 
 /// A parent that is known dead may stay so for months, so it covers no host.
-fn has_timed_window(overview: &Overview<'_>, parent: TargetIndex) -> bool {
+pub fn has_timed_window(overview: &Overview<'_>, parent: TargetIndex) -> bool {
     let window = overview.maintenance.get(&parent);
     window.is_some_and(|window| !window.is_until_up())
 }

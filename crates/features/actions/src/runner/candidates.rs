@@ -4,7 +4,7 @@ use heartprobe_fleet::{Fleet, ServiceId};
 use heartprobe_live::{
     events::Subject,
     overview::Overview,
-    parent_windows::{GRACE, ParentWindows},
+    parent_windows::{GRACE, ParentWindows, has_timed_window},
 };
 use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::State;
@@ -136,10 +136,10 @@ impl RuleView<'_> {
             .target(host)
             .map_or(&[][..], |own| fleet.parents(own.class));
         parents.iter().flatten().any(|&parent| {
-            let (verdict, window) = (overview.verdict(parent), overview.maintenance.get(&parent));
+            let verdict = overview.verdict(parent);
             verdict.state().is_up()
                 && self.now < verdict.since() + GRACE
-                && window.is_some_and(|window| !window.is_until_up())
+                && has_timed_window(overview, parent)
                 || self.has_returning_ancestor(parent)
         })
     }
