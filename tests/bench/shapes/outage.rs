@@ -160,7 +160,7 @@ pub fn until_judged(
     })
 }
 
-/// Replaces all surviving hosts again and again. Returns whether the monitor has followed.
+/// Repeatedly replaces all surviving hosts. Returns whether the monitor applied every change.
 fn replace_hosts(daemon: &Daemon<'_>, shape: Shape, lists: &Path) -> bool {
     let survivors = shape.hosts - shape.dying;
     (1..=shape.replacements.div_ceil(survivors)).all(|turn| {

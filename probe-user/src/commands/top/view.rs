@@ -39,7 +39,7 @@ pub enum TopMode {
     /// A monitor's fleet: trouble first, with incidents and events.
     Fleet,
     /// The hosts of `heartprobe run HOST...`: the living first. Nobody is paged for them, and a
-    /// network's unused addresses are no news.
+    /// network's unused addresses are not failures.
     Pings,
 }
 

@@ -1,4 +1,4 @@
-//! Compares the running sums with a search that counts all hosts anew for each decision.
+//! Compares the running sums with a search that recounts all hosts for each decision.
 
 use std::cell::Cell;
 

@@ -255,7 +255,7 @@ impl Groups {
         let late = known.inventory.starting.filter(|&end| {
             counts.listed() == 0 && [time.since(), none_up].contains(&end.checked_sub(REST))
         });
-        // A group that is short again and again, each time briefly, must still come due.
+        // A group with repeated brief shortages must still become due.
         let gathered = (time.since()? + GROUP_GATHER).min(time.reaches(limit + MAX_SKEW)?);
         let emptied = none_up.map(|since| since + GROUP_GATHER);
         Some(time.reaches(limit)?.max(gathered).max(own.hold))
