@@ -373,50 +373,17 @@ impl FleetHistory {
             self.spans.add(span, &mut self.numbers);
         }
         self.add_removed_before_roster();
-        self.planned = self.maintenance_of_parents();
+        let past_of = |host| self.past_of(host);
+        self.planned = cuts::planned(&self.causes, &self.numbers, &self.spans, self.now, past_of);
         Ok(journal.complete)
     }
 
-    /// Returns for each cause when a window of the dead parent that it names covered its hosts.
-    fn maintenance_of_parents(&self) -> Vec<TimeSet> {
-        let parents = || {
-            self.causes
-                .iter()
-                .map(|cause| CauseKind::of(cause).dead_parent())
-        };
-        let mut windows: HashMap<_, _> = parents().map(|name| (name, Vec::new())).collect();
-        let mut planned: Vec<_> = (self.numbers.known())
-            .filter(|&(name, _)| windows.contains_key(&Some(name)))
-            .collect();
-        planned.retain(|&(_, number)| self.spans.timed_maintenance(number).next().is_some());
-        let numbers = planned.iter().map(|&(_, number)| TargetIndex(number));
-        let behind = cuts::hosts_behind(self.numbers.fleet(), numbers);
-        for (name, number) in planned {
-            let covered = self.cuts_in_windows(number, &behind[&TargetIndex(number)]);
-            windows.entry(Some(name)).or_default().extend(covered);
-        }
-        parents()
-            .map(|name| windows[&name].iter().cloned().collect())
-            .collect()
-    }
-
-    /// Returns the parts of a parent's timed windows in which most of its `hosts` were down.
-    fn cuts_in_windows(&self, parent: u32, hosts: &[TargetIndex]) -> Vec<Range<u64>> {
-        let past = |&host: &TargetIndex| {
-            let mut timeline = self.timelines.get(host.0);
-            timeline.end(State::Up, self.now, &self.gaps);
-            let outages: TimeSet = timeline.outages().map(|(time, _)| time).collect();
-            (self.members.since(host), outages)
-        };
-        let hosts: Vec<_> = hosts.iter().map(past).collect();
-        let cuts = self.spans.timed_maintenance(parent).flat_map(|window| {
-            let listed = hosts.iter().filter(|(since, _)| *since <= window.start);
-            cuts::mostly_down(
-                listed.map(|(_, outages)| outages),
-                window.start..window.end.min(self.now),
-            )
-        });
-        cuts.collect()
+    /// Returns when a configured host was added, and when it was down.
+    fn past_of(&self, host: TargetIndex) -> (u64, TimeSet) {
+        let mut timeline = self.timelines.get(host.0);
+        timeline.end(State::Up, self.now, &self.gaps);
+        let outages = timeline.outages().map(|(time, _)| time);
+        (self.members.since(host), outages.collect())
     }
 
     /// Returns until when the roster lists a target; `None`: it never does.

@@ -8,6 +8,42 @@ use heartprobe_live::parent_windows::GRACE;
 use heartprobe_time::time_set::TimeSet;
 use probe_common::index::TargetIndex;
 
+use crate::{cause::CauseKind, cohorts::SpanIndex, names::TargetNumbers};
+
+/// Returns for each cause when a window of the dead parent that it names covered its hosts.
+/// `past_of` returns when a host was added, and when it was down.
+pub(crate) fn planned(
+    causes: &[Box<str>],
+    numbers: &TargetNumbers,
+    spans: &SpanIndex,
+    now: u64,
+    past_of: impl Fn(TargetIndex) -> (u64, TimeSet),
+) -> Vec<TimeSet> {
+    let names = causes
+        .iter()
+        .map(|cause| CauseKind::of(cause).dead_parent());
+    let mut cuts: HashMap<_, _> = names.clone().map(|name| (name, Vec::new())).collect();
+    let parents = numbers.known().filter(|&(name, number)| {
+        cuts.contains_key(&Some(name)) && spans.timed_maintenance(number).next().is_some()
+    });
+    let parents: Vec<_> = parents
+        .map(|(name, number)| (name, TargetIndex(number)))
+        .collect();
+    let behind = hosts_behind(numbers.fleet(), parents.iter().map(|&(_, parent)| parent));
+    for (name, parent) in parents {
+        let hosts: Vec<_> = behind[&parent].iter().map(|&host| past_of(host)).collect();
+        for window in spans.timed_maintenance(parent.0) {
+            let listed = hosts.iter().filter(|(since, _)| *since <= window.start);
+            let outages = listed.map(|(_, outages)| outages);
+            let covered = mostly_down(outages, window.start..window.end.min(now));
+            cuts.entry(Some(name)).or_default().extend(covered);
+        }
+    }
+    names
+        .map(|name| cuts[&name].iter().cloned().collect())
+        .collect()
+}
+
 /// Returns for each of these parents the hosts whose only path leads through it. One of a
 /// redundant pair may have none, and then gets the hosts that it shares.
 pub fn hosts_behind(
