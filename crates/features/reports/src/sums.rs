@@ -1,13 +1,7 @@
 //! Sums the periods of targets into the rows of a report.
 
 use std::{
-    borrow::Cow,
-    cell::LazyCell,
-    cmp::Reverse,
-    collections::{BTreeMap, BTreeSet},
-    io,
-    ops::Range,
-    path::Path,
+    borrow::Cow, cell::LazyCell, cmp::Reverse, collections::BTreeMap, io, ops::Range, path::Path,
     sync::Arc,
 };
 
@@ -140,13 +134,11 @@ impl<'a> Sums<'a> {
             }
             Some(by) => {
                 let zone_of = |period: &TargetPeriod<'a>| period.labels.get(by).unwrap_or_default();
-                let zones: BTreeSet<_> = periods.iter().map(|period| zone_of(period)).collect();
-                for zone in zones {
-                    let periods = periods.iter().filter(|period| zone_of(period) == zone);
-                    self.zones
-                        .entry(zone.into())
-                        .or_default()
-                        .add(periods, targets.len());
+                let mut periods = periods.to_vec();
+                periods.sort_by_key(|period| zone_of(period));
+                for part in periods.chunk_by(|one, next| zone_of(one) == zone_of(next)) {
+                    let zone = self.zones.entry(zone_of(part[0]).into()).or_default();
+                    zone.add(part.iter(), targets.len());
                 }
             }
         }

@@ -1,14 +1,15 @@
 //! How long a target was available, from the changes of its state. Times are in ms.
 
+mod counter;
 mod lapses;
 
 use std::ops::{AddAssign, Range};
 
-use heartprobe_time::time_set::{TimeSet, overlap};
+use heartprobe_time::time_set::TimeSet;
 use serde::{Deserialize, Serialize};
 
 use self::lapses::Lapse;
-pub use self::lapses::LapseKind;
+pub use self::{counter::PeriodCounter, lapses::LapseKind};
 use super::verdict::State;
 
 /// How long a target that discovery adds has to answer for the first time, ms.
@@ -364,8 +365,9 @@ impl StateTimeline {
     /// Counts the time since discovery added the target as unknown, unless the boot deadline had passed by `at`.
     fn end_boot(&mut self, at: u64) {
         if let Some((deadline, first)) = self.boot.take().filter(|&(deadline, _)| at <= deadline) {
+            let is_earlier = |lapse: &Lapse| lapse.time.start < deadline - BOOT_TIME;
             self.lapses
-                .retain(|lapse| lapse.time.start < deadline - BOOT_TIME);
+                .truncate(self.lapses.partition_point(is_earlier));
             for (_, condition) in &mut self.stretches[first..] {
                 *condition = Condition::Unknown;
             }
@@ -394,56 +396,23 @@ impl StateTimeline {
     pub fn count(
         &self,
         period: &Range<u64>,
-        Coverage {
-            observed,
-            unobserved,
-        }: &Coverage,
+        coverage: &Coverage,
         maintenance: &TimeSet,
         configured: u64,
     ) -> Availability {
-        let in_maintenance = |time: &Range<u64>| {
-            maintenance
-                .within(time.clone())
-                .map(|part| observed.length_within(&part))
-                .sum::<u64>()
-        };
-        let in_service = |time: &Range<u64>| observed.length_within(time) - in_maintenance(time);
-        let mut counted = Availability {
-            up: in_service(period),
-            maintenance: in_maintenance(period),
-            unobserved: unobserved.length_within(period),
-            ..Availability::default()
-        };
-        // The current outage: its number, its length, and its longest stretch.
-        let (mut current, mut length, mut longest) = (0, 0, (0, 0));
-        for (time, condition) in &self.stretches {
-            let mut time = overlap(time, period);
-            if *condition == Condition::Absent {
-                time = overlap(&time, &(0..configured));
-                counted.unobserved -= unobserved.length_within(&time);
-            }
-            let served = if time.is_empty() {
-                0
-            } else {
-                in_service(&time)
-            };
-            counted.up -= served;
-            match *condition {
-                Condition::Unknown => counted.unknown += served,
-                Condition::Down { outage, cause } if served > 0 => {
-                    if std::mem::replace(&mut current, outage) != outage {
-                        (counted.outages, length, longest) = (counted.outages + 1, 0, (0, cause));
-                    }
-                    (length, longest) = (length + served, longest.max((served, cause)));
-                    counted.down += served;
-                    if length > counted.longest {
-                        (counted.longest, counted.cause) = (length, Some(longest.1));
-                    }
-                }
-                Condition::Down { .. } | Condition::Absent => {}
-            }
-        }
-        counted
+        self.counter(coverage, maintenance, configured)
+            .count(period)
+    }
+
+    /// Prepares to [count](Self::count) many periods.
+    #[doc(hidden)]
+    pub fn counter<'a>(
+        &'a self,
+        coverage: &'a Coverage,
+        maintenance: &'a TimeSet,
+        configured: u64,
+    ) -> PeriodCounter<'a> {
+        PeriodCounter::new(&self.stretches, coverage, maintenance, configured)
     }
 }
 

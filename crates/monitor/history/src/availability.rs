@@ -510,6 +510,7 @@ impl FleetHistory {
 
     fn periods(&self, number: u32, state: State) -> Vec<TargetPeriod<'_>> {
         let (timeline, maintenance) = self.timeline_of(number, state);
+        let counter = timeline.counter(&self.coverage, &maintenance, self.members.begun);
         let mut counted_until = 0;
         let periods = self
             .spans
@@ -521,8 +522,7 @@ impl FleetHistory {
                 return None;
             }
             counted_until = time.end;
-            let availability =
-                timeline.count(&time, &self.coverage, &maintenance, self.members.begun);
+            let availability = counter.count(&time);
             (availability != Availability::default()).then_some(TargetPeriod {
                 labels,
                 availability,

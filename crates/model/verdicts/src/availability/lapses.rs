@@ -50,7 +50,7 @@ pub(super) fn counts_as_down(earlier: &[Lapse], unreachable: &Range<u64>) -> boo
     let mut start = unreachable.start;
     let mut total = unreachable.end.saturating_sub(start);
     for Lapse { time, .. } in earlier.iter().rev() {
-        if start >= time.end + RESOLVE_AFTER {
+        if total > UNREACHABLE_ALLOWANCE || start >= time.end + RESOLVE_AFTER {
             break;
         }
         total += time.end - time.start;

@@ -110,19 +110,15 @@ impl FleetHistory {
         for (name, group) in groups {
             for (&Departure { number, at, .. }, time) in group.downtime(&self.departures[name]) {
                 let before = at.saturating_sub(SAME_CHANGE);
-                if !self
-                    .spans
-                    .maintenance(number)
-                    .any(|time| time.contains(&before))
-                {
-                    hidden.entry(number).or_default().push(time);
-                }
+                hidden.entry(number).or_default().push((before, time));
             }
         }
-        hidden
-            .into_iter()
-            .map(|(number, times)| (number, TimeSet::from_iter(times)))
-            .collect()
+        let unplanned = hidden.into_iter().filter_map(|(number, mut times)| {
+            let maintenance: TimeSet = self.spans.maintenance(number).collect();
+            times.retain(|&(before, _)| maintenance.length_within(&(before..before + 1)) == 0);
+            (!times.is_empty()).then(|| (number, times.into_iter().map(|(_, time)| time).collect()))
+        });
+        unplanned.collect()
     }
 
     /// Returns until when a host counts whose listing ended at `end`.

@@ -36,13 +36,9 @@ impl FleetHistory {
             observed: self.recorded.clone(),
             unobserved: TimeSet::default(),
         };
-        let was_up = |from: u64, to: u64| {
-            from < to
-                && timeline
-                    .count(&(from..to), &coverage, &TimeSet::default(), 0)
-                    .up
-                    > 0
-        };
+        let no_maintenance = TimeSet::default();
+        let counter = timeline.counter(&coverage, &no_maintenance, 0);
+        let was_up = |from: u64, to: u64| from < to && counter.count(&(from..to)).up > 0;
         let parts: Vec<_> = timeline.outages().collect();
         let last_end = parts.last().map(|(time, _)| time.end);
         let outages = parts.chunk_by(|(before, _), (after, _)| !was_up(before.end, after.start));
