@@ -23,6 +23,9 @@ const TROUBLE: [State; 4] = [State::Dead, State::Zombie, State::Critical, State:
 /// What is said if no target is selected.
 const NOBODY: &str = "no such targets";
 
+/// An outage of a site can be a mass failure in each of thousands of groups.
+const MAX_MASS_FAILURES: usize = 3;
+
 /// How many there are by the names of their states.
 type StateCounts = BTreeMap<String, u64>;
 
@@ -330,7 +333,15 @@ fn other_notes(fleet: &FleetSummary, monitor: &str) -> impl Iterator<Item = Stri
             Some(format!("{count} lists of targets failed; {first}"))
         }
     };
-    let failures = fleet.mass_failures.iter().cloned();
+    let total = fleet.mass_failures.len();
+    let omitted = (total > MAX_MASS_FAILURES)
+        .then(|| format!("{MAX_MASS_FAILURES} of {total} mass failures are shown"));
+    let failures = fleet
+        .mass_failures
+        .iter()
+        .take(MAX_MASS_FAILURES)
+        .cloned()
+        .chain(omitted);
     let archive = clusters::archive_problem(fleet);
     failures.chain(lists).chain(notes).chain(archive)
 }
@@ -450,6 +461,18 @@ mod tests {
         partition.headline.kind = IncidentKind::Partition;
         fleet.incidents.push((&partition).into());
         assert_eq!(PluginStatus::of(&fleet), PluginStatus::Critical);
+    }
+
+    #[test]
+    fn only_the_first_mass_failures_are_listed() {
+        let mut fleet = fleet(r#""fit": true"#, r#""up": 3"#);
+        fleet.mass_failures = (0..500).map(|group| format!("g{group}")).collect();
+        assert_eq!(
+            notes(&fleet, ""),
+            ["g0", "g1", "g2", "3 of 500 mass failures are shown"]
+        );
+        fleet.mass_failures.truncate(3);
+        assert_eq!(notes(&fleet, ""), ["g0", "g1", "g2"]);
     }
 
     #[test]

@@ -1,6 +1,6 @@
 // What one must know before one believes the rest of the page.
 
-import { element, update } from './text.js';
+import { element, number, update } from './text.js';
 
 export const UNFIT_REASONS = {
     'link-down': 'a network interface is down',
@@ -9,19 +9,24 @@ export const UNFIT_REASONS = {
     stalled: 'one of its threads hangs',
 };
 
+// An outage of a site can be a mass failure in each of thousands of groups.
+const MAX_MASS_FAILURES = 3;
+
 const list = document.querySelector('#warnings');
 
 /** Shows what is wrong in an answer of `/api/v1/monitor`. Each warning leads to the view that tells more. */
 export function showBanners(monitor) {
     document.body.classList.remove('old');
     const why = monitor.unfit_reasons.map((reason) => UNFIT_REASONS[reason] ?? reason).join(', ');
+    const total = monitor.mass_failures.length;
     warn([
         !monitor.fit && [`This monitor cannot judge all hosts${why && `: ${why}`}.`, 'monitor'],
         monitor.quorum === false && [
             'This monitor does not hear most monitors of its cluster. Until it does, no host becomes dead.',
             'cluster',
         ],
-        ...monitor.mass_failures.map((failure) => [`${failure}.`, '?state=dead']),
+        ...monitor.mass_failures.slice(0, MAX_MASS_FAILURES).map((failure) => [`${failure}.`, '?state=dead']),
+        total > MAX_MASS_FAILURES && [`${MAX_MASS_FAILURES} of ${number(total)} mass failures are shown.`, '?state=dead'],
         monitor.actions_held && ['All actions are held: nothing is taken out of service or restarted.', 'monitor'],
         monitor.config.error && ['The last reload failed. The configuration from before is still in use.', 'monitor'],
         monitor.sources.some(({ error }) => error) && ['Not all lists of targets can be read: hosts may be missing.', 'monitor'],
