@@ -57,7 +57,11 @@ pub struct RuleView<'a> {
 
 impl RuleView<'_> {
     pub fn matches(&self) -> impl Iterator<Item = Match> {
-        self.matching_targets().chain(self.matching_services())
+        let targets = (!self.coverage.targets.is_empty()).then(|| self.matching_targets());
+        targets
+            .into_iter()
+            .flatten()
+            .chain(self.matching_services())
     }
 
     fn matching_targets(&self) -> impl Iterator<Item = Match> {
