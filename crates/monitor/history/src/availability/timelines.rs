@@ -2,7 +2,7 @@
 //!
 //! After weeks of autoscaling, nearly all of these targets are gone, so their timelines are packed.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use heartprobe_verdicts::availability::StateTimeline;
 
@@ -14,7 +14,8 @@ const MAX_PACKED: usize = 256;
 pub(super) struct Timelines {
     /// An entry here overrides the packed one.
     open: HashMap<u32, StateTimeline>,
-    packed: HashMap<u32, Box<[u8]>>,
+    /// They are mostly written and read in order, so a tree misses the CPU's cache less often.
+    packed: BTreeMap<u32, Box<[u8]>>,
 }
 
 impl Timelines {
@@ -64,7 +65,7 @@ impl Timelines {
     }
 }
 
-fn unpack(packed: &HashMap<u32, Box<[u8]>>, number: u32) -> StateTimeline {
+fn unpack(packed: &BTreeMap<u32, Box<[u8]>>, number: u32) -> StateTimeline {
     let timeline = packed
         .get(&number)
         .map(|bytes| postcard::from_bytes(bytes).expect("this process has packed it"));
