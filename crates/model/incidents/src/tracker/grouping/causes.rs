@@ -16,7 +16,7 @@ use crate::{
     },
 };
 
-/// An outage with a shared cause does not wait for `incident_after`, and half of its scope does
+/// An outage with a shared cause waits only for `shared_incident_after`, and half of its scope does
 /// not wait for a backoff. Also returns the hosts whose search is over.
 pub fn shared(facts: &Facts<'_>, topic: &Topic) -> (Vec<Decision>, Vec<TargetIndex>) {
     let all = rules::unannounced(facts, topic, Phase::Gathering);
