@@ -1,24 +1,25 @@
 //! The failure domains of a fleet: every label value, parent, network and gateway, with its number of hosts.
 
 mod indexing;
+mod number;
 
 use std::{
     collections::BTreeMap,
+    hash::BuildHasher as _,
     sync::{Arc, OnceLock},
 };
 
-use foldhash::HashMap;
+use foldhash::{HashMap, fast::FixedState};
+use hashbrown::HashTable;
 use heartprobe_fleet::{Fleet, Target};
 use probe_common::index::TargetIndex;
 
+#[doc(hidden)]
+pub use self::number::Domain;
 use crate::IncidentScope;
 
 /// A name and a value.
 type Label = (Arc<str>, Arc<str>);
-
-/// The number of a domain.
-#[doc(hidden)]
-pub type Domain = usize;
 
 /// The domains that some hosts share, and the number of these hosts.
 #[doc(hidden)]
@@ -52,7 +53,8 @@ pub struct Domains {
     pub all: Vec<DomainInfo>,
     #[doc(hidden)]
     pub hosts: u32,
-    numbers: HashMap<IncidentScope, Domain>,
+    /// By the hash of the scope. A map would keep a second copy of each scope.
+    numbers: HashTable<Domain>,
     of_label: HashMap<Label, Domain>,
     of_class: Vec<Vec<Domain>>,
     /// The first one is empty, and stands for free indexes.
@@ -76,10 +78,25 @@ pub enum Extent {
     Empty,
 }
 
+fn scope_hash(scope: &IncidentScope) -> u64 {
+    FixedState::default().hash_one(scope)
+}
+
 impl Domains {
     /// Returns the fleet that it indexes.
     pub const fn fleet(&self) -> &Arc<Fleet> {
         &self.fleet
+    }
+
+    /// Returns the numbers of all domains, in ascending order.
+    #[doc(hidden)]
+    pub fn numbers(&self) -> impl Iterator<Item = Domain> + use<> {
+        (0..self.all.len() as u32).map(Domain)
+    }
+
+    fn find(&self, scope: &IncidentScope) -> Option<Domain> {
+        let has_scope = |&known: &Domain| self.all[known].scope == *scope;
+        self.numbers.find(scope_hash(scope), has_scope).copied()
     }
 
     /// Returns how many hosts a domain shares with each other one.
@@ -247,17 +264,16 @@ impl Domains {
 
     #[doc(hidden)]
     pub fn extent(&self, scope: &IncidentScope) -> Extent {
-        let find = |scope: &IncidentScope| self.numbers.get(scope).copied();
         let extent = match scope {
             IncidentScope::Target(id) => self.fleet.find(id).map(Extent::Host),
             IncidentScope::Labels(labels) => {
                 let domains = labels
                     .iter()
-                    .map(|(name, value)| find(&IncidentScope::label(name, value)));
+                    .map(|(name, value)| self.find(&IncidentScope::label(name, value)));
                 let domains = domains.collect::<Option<_>>();
                 Some(domains.map_or_else(|| Extent::Labels(labels.clone()), Extent::Domains))
             }
-            scope => find(scope).map(|domain| Extent::Domains(vec![domain])),
+            scope => self.find(scope).map(|domain| Extent::Domains(vec![domain])),
         };
         extent.unwrap_or(Extent::Empty)
     }

@@ -154,7 +154,9 @@ impl<'a> Search<'a> {
                 |parent: TargetIndex| search.is_bad(parent) || search.is_explained(parent);
             (is_plain || !question.is_plain) && info.parent.is_none_or(is_down)
         };
-        let with_bad = (0..domains.all.len()).filter(|&domain| search.counts[domain][0] > 0);
+        let with_bad = domains
+            .numbers()
+            .filter(|&domain| search.counts[domain][0] > 0);
         search.candidates = with_bad.filter(is_candidate).collect();
         search
     }

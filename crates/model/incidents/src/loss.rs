@@ -153,7 +153,10 @@ impl Tallies {
             }
         }
         let (mut all, mut positions) = (Vec::new(), vec![usize::MAX; hosts.len()]);
-        for domain in (0..hosts.len()).filter(|&domain| hosts[domain] >= LEAST_HOSTS) {
+        for domain in domains
+            .numbers()
+            .filter(|&domain| hosts[domain] >= LEAST_HOSTS)
+        {
             positions[domain] = all.len();
             all.push((
                 domain,

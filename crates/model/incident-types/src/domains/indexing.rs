@@ -11,7 +11,7 @@ use heartprobe_fleet::Fleet;
 use ipnet::IpNet;
 use probe_common::index::{ClassIndex, TargetIndex};
 
-use super::{Cohort, Domain, DomainInfo, Domains, Label};
+use super::{Cohort, Domain, DomainInfo, Domains, Label, scope_hash};
 use crate::IncidentScope;
 
 /// A label value with fewer hosts than this explains nothing. Leaving such values out keeps the
@@ -73,14 +73,18 @@ impl Domains {
     }
 
     fn number(&mut self, scope: IncidentScope) -> Domain {
-        *self.numbers.entry(scope).or_insert_with_key(|scope| {
+        self.find(&scope).unwrap_or_else(|| {
+            let number = Domain(self.all.len() as u32);
+            let rehash = |&known: &Domain| scope_hash(&self.all[known].scope);
+            self.numbers
+                .insert_unique(scope_hash(&scope), number, rehash);
             self.all.push(DomainInfo {
-                scope: scope.clone(),
+                scope,
                 size: 0,
                 parent: None,
                 overlaps: OnceLock::new(),
             });
-            self.all.len() - 1
+            number
         })
     }
 
@@ -242,7 +246,12 @@ impl Domains {
             let DomainInfo { scope, size, .. } = &self.all[domain];
             match (scope, size) {
                 (IncidentScope::Network(_) | IncidentScope::Gateway(_), 0) => {
-                    self.numbers.remove(scope);
+                    let entry = self
+                        .numbers
+                        .find_entry(scope_hash(scope), |&own| own == domain);
+                    if let Ok(entry) = entry {
+                        entry.remove();
+                    }
                 }
                 (IncidentScope::Labels(labels), ..MIN_LABELLED) if labels[0].0 != "group" => {
                     return false;
@@ -271,7 +280,7 @@ mod tests {
             let hosts = domains.hosts_in(&|own| own.contains(&domain));
             (name(domain), (domains.all[domain].size, hosts, overlaps))
         };
-        domains.numbers.values().map(describe).collect()
+        domains.numbers.iter().map(describe).collect()
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Counts the hosts of each failure domain by their standing, for rule 3.
 
-use std::{collections::BTreeSet, hash::BuildHasher as _, ops::Index};
+use std::{collections::BTreeSet, hash::BuildHasher as _, ops::Index, sync::Arc};
 
 use foldhash::{HashMap, HashSet, fast::FixedState};
 use hashbrown::HashTable;
@@ -20,9 +20,21 @@ pub const fn is_emergency(unannounced: u32, size: u32) -> bool {
     2 * unannounced >= size || unannounced >= MANY_HOSTS && 10 * unannounced >= size
 }
 
+/// A scope in one allocation. Unpacked, the labels of a rack take seven, and eight times the memory.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct PackedScope(Box<[u8]>);
+
+impl PackedScope {
+    fn new(scope: &IncidentScope) -> Self {
+        let bytes = postcard::to_allocvec(scope).expect("a vector takes any scope");
+        Self(bytes[..].into())
+    }
+}
+
 #[derive(Debug)]
 pub struct FailureDomain {
-    pub scope: IncidentScope,
+    scope: PackedScope,
+    is_group: bool,
     /// The next coarser zone, if this is a zone.
     pub wider: Option<DomainIndex>,
     /// The hosts that were removed while they were unannounced.
@@ -39,18 +51,16 @@ impl FailureDomain {
         self.counts.iter().sum()
     }
 
-    /// Returns the name of the group that it consists of.
-    pub fn group(&self) -> Option<&str> {
-        match &self.scope {
-            IncidentScope::Labels(labels) if labels.len() == 1 && labels[0].0 == "group" => {
-                Some(&labels[0].1)
-            }
-            _ => None,
-        }
+    pub fn scope(&self) -> IncidentScope {
+        postcard::from_bytes(&self.scope.0).expect("it was packed from a scope")
     }
 
-    pub fn min_hosts(&self) -> u32 {
-        self.group().map_or(MIN_SHARED_HOSTS, |_| MIN_GROUP_HOSTS)
+    pub const fn min_hosts(&self) -> u32 {
+        if self.is_group {
+            MIN_GROUP_HOSTS
+        } else {
+            MIN_SHARED_HOSTS
+        }
     }
 
     /// Rule 3, if the hosts with these standings count as unannounced too.
@@ -70,8 +80,8 @@ pub struct Census {
     /// By the hash of the scope. A map would keep a second copy of the labels of each rack.
     numbers: HashTable<DomainIndex>,
     /// Sets of domains. The first is empty, and stands for free indexes.
-    cohorts: Vec<Box<[DomainIndex]>>,
-    cohort_numbers: HashMap<Box<[DomainIndex]>, usize>,
+    cohorts: Vec<Arc<[DomainIndex]>>,
+    cohort_numbers: HashMap<Arc<[DomainIndex]>, usize>,
     /// By target.
     cohort_of: Vec<u32>,
     standings: Vec<Standing>,
@@ -86,7 +96,7 @@ impl Index<DomainIndex> for Census {
     }
 }
 
-fn hash(scope: &IncidentScope) -> u64 {
+fn hash(scope: &PackedScope) -> u64 {
     FixedState::default().hash_one(scope)
 }
 
@@ -94,13 +104,13 @@ impl Census {
     /// Counts all hosts as up.
     pub fn new(fleet: &Fleet, topology: &[String]) -> Self {
         let mut census = Self {
-            cohorts: vec![Box::default()],
+            cohorts: vec![Arc::default()],
             cohort_of: vec![0; fleet.targets.len()],
             standings: vec![Standing::Up; fleet.targets.len()],
             ..Self::default()
         };
         for group in fleet.groups.iter().filter(|group| !group.gone) {
-            census.number(IncidentScope::label("group", &group.name));
+            census.number(&IncidentScope::label("group", &group.name));
         }
         census.add_hosts(fleet, topology, &mut fleet.iter().map(|(host, _)| host));
         census
@@ -123,7 +133,7 @@ impl Census {
         for &host in changed {
             self.set(host, Standing::Up);
             let cohort = std::mem::take(&mut self.cohort_of[host.get()]);
-            for &domain in &self.cohorts[cohort as usize] {
+            for &domain in &*self.cohorts[cohort as usize] {
                 self.domains[domain].counts[Standing::Up as usize] -= 1;
             }
         }
@@ -149,7 +159,7 @@ impl Census {
                     .or_insert_with_key(|(_, zone)| self.cohort(fleet, target, zone));
             }
             self.cohort_of[host.get()] = cohort as u32;
-            for &domain in &self.cohorts[cohort] {
+            for &domain in &*self.cohorts[cohort] {
                 self.domains[domain].counts[Standing::Up as usize] += 1;
             }
         }
@@ -165,19 +175,19 @@ impl Census {
         };
         let (mut domains, mut wider) = (BTreeSet::new(), None);
         for level in 1..=zone.len() {
-            let domain = self.number(scope(&zone[..level]));
+            let domain = self.number(&scope(&zone[..level]));
             self.domains[domain].wider = wider.replace(domain);
             domains.insert(domain);
         }
         let group = ("group", &*fleet.group_of(target).name);
-        domains.insert(self.number(scope(&[group])));
-        domains.extend(zone.first().map(|&top| self.number(scope(&[group, top]))));
-        domains.insert(self.number(IncidentScope::Fleet));
+        domains.insert(self.number(&scope(&[group])));
+        domains.extend(zone.first().map(|&top| self.number(&scope(&[group, top]))));
+        domains.insert(self.number(&IncidentScope::Fleet));
         let mut below = vec![target.class];
         while let Some(class) = below.pop() {
             let parents = fleet.parents(class).iter().flatten();
             for parent in parents.filter_map(|&parent| fleet.target(parent)) {
-                if domains.insert(self.number(IncidentScope::Parent(fleet.id_of(parent)))) {
+                if domains.insert(self.number(&IncidentScope::Parent(fleet.id_of(parent)))) {
                     below.push(parent.class);
                 }
             }
@@ -189,14 +199,17 @@ impl Census {
         })
     }
 
-    fn number(&mut self, scope: IncidentScope) -> DomainIndex {
-        self.find(&scope).unwrap_or_else(|| {
-            let number = self.domains.len();
+    fn number(&mut self, scope: &IncidentScope) -> DomainIndex {
+        self.find(scope).unwrap_or_else(|| {
+            let is_group = matches!(scope, IncidentScope::Labels(labels)
+                if labels.len() == 1 && labels[0].0 == "group");
+            let (number, scope) = (self.domains.len(), PackedScope::new(scope));
             let rehash = |&known: &DomainIndex| hash(&self.domains[known].scope);
             self.numbers.insert_unique(hash(&scope), number, rehash);
             self.changed.insert(number);
             self.domains.push(FailureDomain {
                 scope,
+                is_group,
                 wider: None,
                 removed: 0,
                 counts: Default::default(),
@@ -206,8 +219,9 @@ impl Census {
     }
 
     pub fn find(&self, scope: &IncidentScope) -> Option<DomainIndex> {
-        let has_scope = |&known: &DomainIndex| self.domains[known].scope == *scope;
-        self.numbers.find(hash(scope), has_scope).copied()
+        let scope = PackedScope::new(scope);
+        let has_scope = |&known: &DomainIndex| self.domains[known].scope == scope;
+        self.numbers.find(hash(&scope), has_scope).copied()
     }
 
     /// Returns the groups of the counted fleet with their domains, which come first.
@@ -245,7 +259,7 @@ impl Census {
             return;
         };
         let before = std::mem::replace(own, standing);
-        for &domain in &self.cohorts[self.cohort_of[host.get()] as usize] {
+        for &domain in &*self.cohorts[self.cohort_of[host.get()] as usize] {
             self.domains[domain].counts[before as usize] -= 1;
             self.domains[domain].counts[standing as usize] += 1;
             self.changed.insert(domain);
@@ -258,7 +272,7 @@ impl Census {
             domain.removed = 0;
         }
         for scope in scopes {
-            let domain = self.number(scope.clone());
+            let domain = self.number(scope);
             self.domains[domain].removed += 1;
             self.changed.insert(domain);
         }
@@ -280,15 +294,10 @@ fn patched_census_equals_a_new_one() {
     let topology = ["site".to_owned(), "rack".to_owned()];
     let describe = |census: &Census, host| {
         let domains = census.domains_of(host).iter().map(|&domain| {
-            let FailureDomain {
-                scope,
-                wider,
-                counts,
-                ..
-            } = &census[domain];
+            let FailureDomain { wider, counts, .. } = &census[domain];
             (
-                scope.to_string(),
-                wider.map(|wider| census[wider].scope.to_string()),
+                census[domain].scope().to_string(),
+                wider.map(|wider| census[wider].scope().to_string()),
                 *counts,
             )
         });

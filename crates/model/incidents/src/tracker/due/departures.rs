@@ -55,7 +55,7 @@ pub fn records_of(
             Box::new(RemovedHost {
                 id: fleet.id_of(target),
                 labels: label_texts(fleet.all_labels_of(target).chain(&group)),
-                domains: domains.map(|&own| census[own].scope.clone()).collect(),
+                domains: domains.map(|&own| census[own].scope()).collect(),
                 audience: known.audience(host),
                 since: known.clocks.symptom(host).map_or(time, |own| own.since),
             })

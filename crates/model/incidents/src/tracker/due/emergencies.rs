@@ -29,13 +29,9 @@ pub fn largest(facts: &Facts<'_>) -> Option<DueDomain> {
         if !needs_stale
             || domain.count(&[Unanswered]) > 0 && domain.is_emergency_with(NEVER_ANSWERED)
         {
-            let is_label = matches!(domain.scope, IncidentScope::Labels(_));
-            let rank = (
-                Reverse(new),
-                domain.listed(),
-                !is_label,
-                domain.scope.to_string(),
-            );
+            let scope = domain.scope();
+            let is_label = matches!(scope, IncidentScope::Labels(_));
+            let rank = (Reverse(new), domain.listed(), !is_label, scope.to_string());
             emergencies.push((needs_stale, rank, number));
         }
     }
@@ -53,7 +49,7 @@ pub fn largest(facts: &Facts<'_>) -> Option<DueDomain> {
             });
         }
         let domain = &census[number];
-        let is_part = domain.wider.is_some() || matches!(domain.scope, IncidentScope::Parent(_));
+        let is_part = domain.wider.is_some() || matches!(domain.scope(), IncidentScope::Parent(_));
         let wider = hosts
             .first()
             .and_then(|&host| wider_zone(facts, host, &spreading));

@@ -40,7 +40,7 @@ impl Zones {
         for (domain, count) in counts {
             let zone = &census[domain];
             if zone.wider.is_some() && count >= zone.min_hosts() && 2 * count >= zone.listed() {
-                self.fallen.push((zone.scope.clone(), audience.clone(), at));
+                self.fallen.push((zone.scope(), audience.clone(), at));
             }
         }
     }

@@ -102,11 +102,11 @@ pub fn by_symptom(
     }
     let decide = |(topic, hosts): (Topic, Vec<_>)| {
         let scope = match rule {
-            _ if domain.removed > 0 => domain.scope.clone(),
+            _ if domain.removed > 0 => domain.scope(),
             Rule::Half | Rule::LastHost if machines::is_one(facts.fleet, &topic, &hosts) => {
                 machines::scope(facts.fleet, &hosts)
             }
-            _ => facts.domains().simplify(&domain.scope),
+            _ => facts.domains().simplify(&domain.scope()),
         };
         Decision::new(rule, &topic, scope, hosts)
     };
