@@ -57,11 +57,12 @@ impl Pace {
 }
 
 impl Prober {
-    /// Measures the pace at `now`, and updates the metric.
+    /// Measures the pace at `now`, updates the metric, and fits the queues of pings to it.
     pub(super) fn check_pace(&mut self, now: Moment) {
         let Some(ratio) = self.pace.measure(now, self.schedule.delay()) else {
             return;
         };
+        self.pings.flights.shrink();
         let prober = self.share.prober;
         self.metrics.set_interval_ratio(prober, ratio);
         if self.pace.is_behind() && self.pace.log_limit.count((), now).is_some() {

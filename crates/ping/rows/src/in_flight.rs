@@ -11,6 +11,9 @@ use std::collections::VecDeque;
 use heartprobe_time::Moment;
 use probe_common::index::TargetIndex;
 
+/// Smaller queues are not worth shrinking.
+const MIN_CAPACITY: usize = 4_096;
+
 /// The result of trying to send a ping.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Departure {
@@ -91,6 +94,15 @@ impl PingsInFlight {
             Some(ending.find(|flight| wanted(**flight))?.at + *timeout)
         };
         self.queues.iter().filter_map(first).min()
+    }
+
+    /// Frees the room that a peak has left. A queue cycles through all of its memory.
+    pub fn shrink(&mut self) {
+        for (_, queue) in &mut self.queues {
+            if queue.capacity() > 2 * queue.len().max(MIN_CAPACITY) {
+                queue.shrink_to(queue.len() * 3 / 2);
+            }
+        }
     }
 
     /// Returns when the next ping ends.
