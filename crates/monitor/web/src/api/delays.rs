@@ -94,13 +94,23 @@ impl Samples {
         self.loss_count += u32::from(loss.is_some());
     }
 
+    /// Adds the samples of another group, without copying the longer list.
+    fn merge(&mut self, mut other: Self) {
+        if other.rtts.len() > self.rtts.len() {
+            std::mem::swap(self, &mut other);
+        }
+        self.rtts.append(&mut other.rtts);
+        self.loss_sum += other.loss_sum;
+        self.loss_count += other.loss_count;
+    }
+
     /// Returns a percentile by the nearest-rank method.
     fn percentile(&mut self, percent: usize) -> Option<f64> {
         let rank = (self.rtts.len() * percent).div_ceil(100).checked_sub(1)?;
         Some(*self.rtts.select_nth_unstable_by(rank, f64::total_cmp).1)
     }
 
-    fn figures(mut self) -> DelayFigures {
+    fn figures(&mut self) -> DelayFigures {
         DelayFigures {
             answering: self.rtts.len() as u64,
             rtt_median_seconds: self.percentile(50),
@@ -183,7 +193,6 @@ fn scan(overview: &Overview<'_>, filter: &DelayFilter) -> Result<DelayReport, Pr
             && let Some(reading) = overview.reading(index)
         {
             let (rtt, loss) = (measures::rtt(&reading), measures::loss(&reading));
-            total.add(rtt, loss);
             groups[fleet.class_of(target).group as usize].add(rtt, loss);
             slowest.add(index, rtt);
             lossiest.add(index, loss);
@@ -192,14 +201,16 @@ fn scan(overview: &Overview<'_>, filter: &DelayFilter) -> Result<DelayReport, Pr
     matcher.check()?;
     let groups = fleet.groups.iter().zip(groups);
     let groups = groups.filter(|(_, samples)| !samples.rtts.is_empty() || samples.loss_count > 0);
-    let groups = groups.map(|(group, samples)| GroupDelays {
-        group: group.name.to_string(),
-        figures: samples.figures(),
+    let groups = groups.map(|(group, mut samples)| {
+        let (group, figures) = (group.name.to_string(), samples.figures());
+        total.merge(samples);
+        GroupDelays { group, figures }
     });
+    let groups = groups.collect();
     Ok(DelayReport {
         targets,
         total: total.figures(),
-        groups: groups.collect(),
+        groups,
         slowest: slowest.describe(overview, |target| &mut target.rtt_seconds),
         lossiest: lossiest.describe(overview, |target| &mut target.loss),
         partial: overview.is_shared(),
