@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     heat::Heat,
-    layout::{self, Part, Zones},
+    layout::{self, Part},
     paging::{Novelty, is_down},
     scan_cache::ScanCache,
 };
@@ -52,7 +52,7 @@ pub struct LastStates {
     heat_answers: Answers,
     groups: FleetCache<Vec<Part>>,
     /// By the labels that make a zone.
-    pub(super) zones: FleetCache<Mutex<HashMap<Vec<String>, Zones>>>,
+    pub(super) zones: FleetCache<Mutex<HashMap<Vec<String>, Vec<Part>>>>,
     pub(super) heat: ScanCache<Heat, String>,
 }
 

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     answer,
     heat::Heat,
-    layout::{self, Zones},
+    layout::{self, Part},
     parameters::Selector,
     selection::{TargetMatcher, find_group},
     states::{Alphabet, StatesKind, characters},
@@ -45,11 +45,11 @@ struct ZoneQuery {
 
 /// The states of all targets.
 #[derive(Debug, Serialize)]
-struct ZoneStates {
+struct ZoneStates<'a> {
     /// The names of the labels, from coarse to fine.
     levels: Vec<String>,
     /// Sorted by their values.
-    zones: Vec<Zone>,
+    zones: Vec<Zone<'a>>,
     /// As in `/api/v1/states`.
     #[serde(skip_serializing_if = "Option::is_none")]
     heat_bounds: Option<&'static [f64]>,
@@ -57,10 +57,9 @@ struct ZoneStates {
 
 /// The targets with the same values of these labels.
 #[derive(Debug, Serialize)]
-struct Zone {
+struct Zone<'a> {
     /// The value of each level; empty for targets without that label.
-    #[serde(serialize_with = "<[String]>::serialize")]
-    values: Arc<[String]>,
+    values: Vec<&'a str>,
     /// A character for each target, as in `/api/v1/states`.
     states: String,
     /// As in `/api/v1/states`.
@@ -143,16 +142,16 @@ async fn get_zones(
     Ok(states.answer(&headers))
 }
 
-fn read(
-    overview: &Overview<'_>,
+fn read<'a>(
+    overview: &'a Overview<'_>,
     heat: Option<&str>,
-    zones: &Zones,
+    zones: &[Part],
     levels: Vec<String>,
     alphabet: Alphabet,
-) -> ZoneStates {
+) -> ZoneStates<'a> {
     let all = characters(overview, alphabet);
-    let zones = zones.iter().map(|(values, part)| Zone {
-        values: values.clone(),
+    let zones = zones.iter().map(|part| Zone {
+        values: part.values(&overview.fleet, &levels),
         states: part.pick(&all),
         heat: heat.map(|all| part.pick(all)),
     });
