@@ -8,6 +8,9 @@ const WAIT = { changed: 300, usual: 2_000, followed: 5_000, hidden: 15_000 };
 /** On a large fleet something changes all the time. The page then rests so many times as long as its last look took. */
 const REST = 20;
 
+/** After so many changes the page leaves the stream for a while, so that a mass outage is not sent host by host. */
+const MOST_CHANGES = 200;
+
 /**
  * Calls `load` again and again, and `show` with what it returns, or with `null` when it fails. `isSteady` tells whether only events
  * change what is shown. Returns a function that loads at once: of several calls at a time, only the last one shows something.
@@ -64,6 +67,14 @@ function followChanges(notice) {
         stream = document.hidden ? null : new EventSource(STREAM);
         stream?.addEventListener('message', notice);
         stream?.addEventListener('lagged', notice);
+        let changes = 0;
+        stream?.addEventListener('message', ({ target }) => {
+            changes += 1;
+            if (changes === MOST_CHANGES) {
+                target.close();
+                setTimeout(() => target === stream && follow(), WAIT.usual);
+            }
+        });
         stream?.addEventListener('error', ({ target }) => {
             // Browsers connect again by themselves, but not after an answer such as that of a monitor that starts.
             if (target.readyState === EventSource.CLOSED) {
