@@ -11,9 +11,11 @@ use tokio::sync::broadcast::Receiver;
 
 /// Rechecks the names of the hosts that have become critical or dead since the last call.
 pub fn recheck(events: &mut Receiver<Arc<Event>>, fleet: &Fleet, names: &NameFollower) {
+    let has_names = names.has_names();
     // In a large outage the stream drops events, which spares the DNS server.
     for event in (0..events.len()).filter_map(|_| events.try_recv().ok()) {
-        if matches!(event.to, Some(State::Critical | State::Dead))
+        if has_names
+            && matches!(event.to, Some(State::Critical | State::Dead))
             && event.from != event.to
             && let Some(host) = fleet.find(event.subject.target())
             && let Some(target) = fleet.target(host)

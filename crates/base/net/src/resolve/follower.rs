@@ -91,6 +91,11 @@ impl NameFollower {
         self.wanted.send_modify(|wanted| wanted.names = names);
     }
 
+    /// Returns whether it follows any name.
+    pub fn has_names(&self) -> bool {
+        !self.wanted.borrow().names.is_empty()
+    }
+
     /// Looks a name up again before its TTL ends, because its host may have moved.
     pub fn recheck(&self, name: &str) {
         // The task ends only by a panic, which the supervisor reports.
