@@ -6,8 +6,8 @@ use heartprobe_values::egress::AddressSets;
 use probe_common::index::{ServiceIndex, TargetIndex};
 
 use super::{
-    Fleet, Group, Service, SharedAddresses, SharedNames, TargetId, namesakes::AmbiguousNames,
-    numbers::Numbers, parents::ParentsOfClasses,
+    Fleet, Group, Service, SharedAddresses, SharedNames, TargetId, name_search::NameIndex,
+    namesakes::AmbiguousNames, numbers::Numbers, parents::ParentsOfClasses,
 };
 
 /// Returns the part of a key that a target has in common with its services.
@@ -26,6 +26,7 @@ pub struct Index {
     /// By [`Fleet::other_key`].
     other_keys: OnceLock<Numbers>,
     services: OnceLock<Numbers>,
+    pub(super) names: NameIndex,
     pub(super) parents: ParentsOfClasses,
     pub(super) shared_names: OnceLock<Arc<SharedNames>>,
     pub(super) shared_addresses: OnceLock<Arc<SharedAddresses>>,
@@ -75,11 +76,6 @@ impl Fleet {
             let mut alike = numbers.get(upper_half(key)).map(TargetIndex);
             alike.find(|&index| other_key(index) == Some(key))
         })
-    }
-
-    /// Returns the targets that a user means by `name`: those with that name in any group, or else the one written as `GROUP/TARGET`.
-    pub fn named(&self, name: &str) -> Vec<TargetIndex> {
-        self.named_among(name, self.groups.iter())
     }
 
     /// Works like [`Self::named`], if only the `candidates` can have a target of that name.

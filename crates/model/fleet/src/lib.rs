@@ -71,7 +71,6 @@ pub use self::{
     identity::Identity,
     index::Index,
     labels::{LabelSet, LabelSets},
-    name_search::NameSearch,
     namesakes::AmbiguousName,
     parents::is_own_parent,
     part::{GroupDigest, Part},

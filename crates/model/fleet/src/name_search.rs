@@ -1,5 +1,10 @@
 //! Looks up many names without asking each group for each name.
 
+use std::sync::{
+    OnceLock,
+    atomic::{AtomicUsize, Ordering::Relaxed},
+};
+
 use probe_common::index::TargetIndex;
 
 use super::{
@@ -7,41 +12,39 @@ use super::{
     numbers::{Numbers, hash},
 };
 
-/// Answers like [`Fleet::named`]. It indexes the names once the lookups have cost as much as that.
-#[derive(Debug)]
-#[doc(hidden)]
-pub struct NameSearch<'a> {
-    fleet: &'a Fleet,
-    asked_groups: usize,
+/// Asking so few groups is not worth the memory of an index.
+const FEW_GROUPS: usize = 16;
+
+/// Indexes the names of a fleet once the lookups have cost as much as that.
+#[derive(Debug, Default)]
+pub(super) struct NameIndex {
+    asked_groups: AtomicUsize,
     /// The group of each target, by the [`key`] of the target's name.
-    groups: Option<Numbers>,
+    groups: OnceLock<Numbers>,
 }
 
-impl<'a> NameSearch<'a> {
-    pub const fn new(fleet: &'a Fleet) -> Self {
-        Self {
-            fleet,
-            asked_groups: 0,
-            groups: None,
+impl Fleet {
+    /// Returns the targets that a user means by `name`: those with that name in any group, or else
+    /// the one written as `GROUP/TARGET`.
+    pub fn named(&self, name: &str) -> Vec<TargetIndex> {
+        let NameIndex {
+            asked_groups,
+            groups,
+        } = &self.index.names;
+        if self.groups.len() <= FEW_GROUPS || asked_groups.load(Relaxed) <= self.targets.len() {
+            asked_groups.fetch_add(self.groups.len(), Relaxed);
+            return self.named_among(name, self.groups.iter());
         }
-    }
-
-    pub fn named(&mut self, name: &str) -> Vec<TargetIndex> {
-        let fleet = self.fleet;
-        if self.asked_groups <= fleet.targets.len() {
-            self.asked_groups += fleet.groups.len();
-            return fleet.named(name);
-        }
-        let index = self.groups.get_or_insert_with(|| {
-            let targets = fleet.targets.iter().flatten();
-            Numbers::new(targets.map(|own| (own.label().with_text(key), fleet.class_of(own).group)))
+        let index = groups.get_or_init(|| {
+            let targets = self.targets.iter().flatten();
+            Numbers::new(targets.map(|own| (own.label().with_text(key), self.class_of(own).group)))
         });
         let mut groups: Vec<_> = index.get(key(name)).collect();
         groups.dedup();
-        self.asked_groups += groups.len();
-        fleet.named_among(
+        asked_groups.fetch_add(groups.len(), Relaxed);
+        self.named_among(
             name,
-            groups.iter().map(|&group| &fleet.groups[group as usize]),
+            groups.iter().map(|&group| &self.groups[group as usize]),
         )
     }
 }
@@ -78,7 +81,6 @@ mod tests {
             }
         }
         fleet.rename_namesakes();
-        let mut search = NameSearch::new(&fleet);
         let names = [
             ("tor-1", 2),
             ("gw-1", 2),
@@ -88,9 +90,10 @@ mod tests {
             ("tor", 0),
         ];
         for (name, count) in names.repeat(20) {
-            let found = search.named(name);
-            assert_eq!((found.len(), found), (count, fleet.named(name)), "{name}");
+            let found = fleet.named(name);
+            let expected = fleet.named_among(name, fleet.groups.iter());
+            assert_eq!((found.len(), found), (count, expected), "{name}");
         }
-        assert!(search.asked_groups < 1_000);
+        assert!(fleet.index.names.asked_groups.load(Relaxed) < 1_000);
     }
 }

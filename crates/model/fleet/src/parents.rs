@@ -8,7 +8,7 @@ use std::{
 
 use probe_common::index::{ClassIndex, TargetIndex};
 
-use super::{Class, Fleet, Target, TargetId, name_search::NameSearch};
+use super::{Class, Fleet, Target, TargetId};
 
 /// The numbers of the parents of a class; `None` for those that are not in the fleet.
 type Parents = Box<[Option<TargetIndex>]>;
@@ -20,12 +20,11 @@ impl Fleet {
     /// Returns the parents of a class's targets, with `None` for each parent that is not in the fleet.
     pub fn parents(&self, class: ClassIndex) -> &[Option<TargetIndex>] {
         let parents = self.index.parents.get_or_init(|| {
-            let mut search = NameSearch::new(self);
             let find = |class: &Class| {
                 class
                     .parents
                     .iter()
-                    .map(|id| self.find_parent(id, &mut search))
+                    .map(|id| self.find_parent(id))
                     .collect()
             };
             let found: Vec<Parents> = self.classes.iter().map(find).collect();
@@ -44,11 +43,11 @@ impl Fleet {
     }
 
     /// Finds a parent. One without a group is the only target of that name.
-    fn find_parent(&self, id: &TargetId, search: &mut NameSearch<'_>) -> Option<TargetIndex> {
+    fn find_parent(&self, id: &TargetId) -> Option<TargetIndex> {
         if !id.group.is_empty() {
             return self.find_written(id);
         }
-        let mut named = search.named(&id.target);
+        let mut named = self.named(&id.target);
         if named.len() > 1 {
             // Namesakes in another group must not take a parent away from its children.
             let is_exact = |target: &Target| target.label().with_text(|text| *text == *id.target);

@@ -5,7 +5,7 @@ use std::{borrow::Cow, collections::HashMap, net::IpAddr};
 use ipnet::IpNet;
 use probe_common::index::TargetIndex;
 
-use super::{Fleet, TargetSet, name_search::NameSearch};
+use super::{Fleet, TargetSet};
 use crate::{
     matchers::{LabelMatchers, MatchedValue, NETWORK, label_of},
     pattern::{Progress, TooCostly},
@@ -18,7 +18,6 @@ type Column<'a> = Vec<(Cow<'a, str>, u32)>;
 #[derive(Debug)]
 pub struct TargetSearch<'a> {
     fleet: &'a Fleet,
-    names: NameSearch<'a>,
     columns: HashMap<String, Column<'a>>,
     /// The addresses of targets without a label [`NETWORK`], in order.
     addresses: Option<Vec<(IpAddr, u32)>>,
@@ -33,7 +32,6 @@ impl<'a> TargetSearch<'a> {
     pub fn new(fleet: &'a Fleet) -> Self {
         Self {
             fleet,
-            names: NameSearch::new(fleet),
             columns: HashMap::new(),
             addresses: None,
             known: HashMap::new(),
@@ -116,7 +114,7 @@ impl<'a> TargetSearch<'a> {
             let mut found = match value {
                 MatchedValue::Text(text) if name == "target" => {
                     // `named` also takes GROUP/TARGET.
-                    let mut named = self.names.named(text);
+                    let mut named = self.fleet.named(text);
                     named.retain(|&index| {
                         self.fleet
                             .target(index)

@@ -6,7 +6,7 @@ use std::{
     path::Path,
 };
 
-use heartprobe_fleet::{Fleet, NameSearch, TargetId};
+use heartprobe_fleet::{Fleet, TargetId};
 use heartprobe_history::PastEvent;
 use heartprobe_import::table::{self, DELIMITERS, HEADER_WITHIN, Row};
 use heartprobe_incidents::{IncidentKind, replay::Outage};
@@ -98,7 +98,6 @@ fn split(text: &str) -> Result<Vec<Row>, OutageFileError> {
 
 pub(super) fn parse(text: &str, fleet: &Fleet) -> Result<Outages, OutageFileError> {
     let (mut reader, mut headings) = (RowReader::default(), None);
-    let mut names = NameSearch::new(fleet);
     for row in split(text)? {
         if let Some(next) = Headings::of(&row) {
             if let Some(heading) = next.duplicate() {
@@ -110,7 +109,7 @@ pub(super) fn parse(text: &str, fleet: &Fleet) -> Result<Outages, OutageFileErro
             match headings.content {
                 _ if row.is_comment() && row.filled().count() == 1 => {}
                 Content::Outages { start, end } => {
-                    reader.outage(&row, headings, [start, end], fleet, &mut names)?;
+                    reader.outage(&row, headings, [start, end], fleet)?;
                 }
                 Content::Events { time } => reader.event(&row, headings, time)?,
             }
@@ -140,7 +139,6 @@ impl RowReader {
         headings: &Headings,
         [start, end]: [usize; 2],
         fleet: &Fleet,
-        names: &mut NameSearch<'_>,
     ) -> Result<(), OutageFileError> {
         let error = |what: &str| Err(OutageFileError::in_row(row, what));
         if matches!(&*row.cells, [only] if only.bytes().filter(|byte| DELIMITERS.contains(byte)).count() > 1)
@@ -159,7 +157,7 @@ impl RowReader {
             self.planned += 1;
             return Ok(());
         }
-        let mut hosts = names.named(name);
+        let mut hosts = fleet.named(name);
         if !group.is_empty() {
             let id = |&host: &_| fleet.target(host).map(|target| fleet.id_of(target));
             hosts.retain(|host| id(host).is_some_and(|id: TargetId| *id.group == *group));
