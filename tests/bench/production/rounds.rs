@@ -72,8 +72,8 @@ const REQUIREMENTS: [Requirement; 4] = [
     ),
     (
         "resident memory, with the register",
-        "at most 550 MB",
-        |round| (megabytes(round.memory), round.memory <= 550e6),
+        "at most 480 MB",
+        |round| (megabytes(round.memory), round.memory <= 480e6),
     ),
     ("unsent pings; pages for the site", "none; one", |round| {
         let Round { unsent, pages, .. } = *round;
