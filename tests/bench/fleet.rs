@@ -98,11 +98,6 @@ impl Engine {
         let engine = Self::of_this_machine().next().unwrap_or(Self::AfXdp);
         (engine, Duration::from_secs((MOST / engine.most()).into()))
     }
-
-    /// Returns the engines for measurements that depend only on whether eBPF receives.
-    pub fn extremes() -> [Self; 2] {
-        [Self::fastest().0, Self::SocketsAlone]
-    }
 }
 
 impl Fleet {

@@ -9,12 +9,12 @@ use heartprobe_rig::{
     quantiles::{Histogram, quantile},
     usage::cores,
 };
-use heartprobe_tests::process::Process;
+use heartprobe_tests::{http, privilege, process::Process};
 
 use crate::{
     Plan,
     fleet::{Engine, Fleet},
-    peers::fping,
+    peers::{blackbox, fping, smokeping},
     table::{self, bound, time},
 };
 
@@ -29,57 +29,102 @@ const EACH: Duration = Duration::from_secs(1);
 
 const SHARES: [f64; 4] = [0.5, 0.9, 0.99, 1.0];
 
+/// A program, and how the cells of its row are measured.
+type Peer = (
+    &'static str,
+    fn(&Fleet, Duration) -> Result<Vec<String>, String>,
+);
+
+const PEERS: [Peer; 3] = [
+    ("fping", |fleet, window| {
+        Ok(cells_of_times(&fping::round_trips(fleet, TARGETS, window)))
+    }),
+    (blackbox::PROGRAM, |fleet, window| {
+        Ok(cells_of_times(&blackbox::run(fleet, TARGETS, window)?.1))
+    }),
+    (smokeping::PROGRAM, |fleet, window| {
+        let exporter = smokeping::start(fleet, TARGETS)?;
+        let scrape = || {
+            http::get(&fleet.net.monitor, exporter.at, "/metrics")
+                .expect("it serves")
+                .body
+        };
+        Ok(cells_of_histogram(
+            "smokeping_response_duration_seconds",
+            window,
+            scrape,
+        ))
+    }),
+];
+
 /// Measures all ways, idle and busy, and prints the table.
 pub fn run(plan: &Plan) {
     let mut table = table::new(&["", "cores", "pongs", "mean", "p50", "p90", "p99", "max"]);
     for busy in [false, true] {
         let cores = if busy { "busy" } else { "idle" };
-        let mut add = |name: &str, count: f64, mean: f64, quantiles: [String; 4]| {
-            let row = [name.into(), cores.into(), format!("{count:.0}"), time(mean)];
-            table.add_row(row.into_iter().chain(quantiles));
+        let mut add = |name: &str, cells: Result<Vec<String>, String>| match cells {
+            Ok(cells) => {
+                table.add_row([name.into(), cores.into()].into_iter().chain(cells));
+            }
+            Err(reason) => println!("{name}: not measured: {reason}"),
         };
         for engine in Engine::of_this_machine() {
-            let times = heartprobe(engine, busy, plan.window);
-            let quantiles = SHARES.map(|share| bound(times.quantile(share)));
-            add(engine.name(), times.count(), times.mean(), quantiles);
+            add(engine.name(), Ok(heartprobe(engine, busy, plan.window)));
         }
         let fleet = Fleet::without_reflector();
-        let _work = work(&fleet, busy, plan.window);
-        let times = fping::round_trips(&fleet, TARGETS, plan.window);
-        let quantiles = SHARES.map(|share| quantile(&times, share).map_or("-".into(), time));
-        let count = times.len() as f64;
-        add("fping", count, times.iter().sum::<f64>() / count, quantiles);
+        for (program, measure) in PEERS {
+            let _work = work(&fleet, busy, plan.window);
+            let installed = privilege::check(&[program]);
+            add(
+                program,
+                installed.and_then(|()| measure(&fleet, plan.window)),
+            );
+        }
     }
     println!("Round-trip times: {TARGETS} targets once a second\n\n{table}\n");
     println!(
-        "heartprobe's mean is exact, its percentiles are bounds of its histogram's buckets; fping's are of every answer. Busy:\n\
+        "Means are exact. A percentile with < is the bound of a bucket in the program's histogram. Busy:\n\
          {} processes of ordinary priority that only count.\n",
         cores()
     );
 }
 
-fn heartprobe(engine: Engine, busy: bool, window: Duration) -> Histogram {
+fn heartprobe(engine: Engine, busy: bool, window: Duration) -> Vec<String> {
     let fleet = Fleet::of(engine);
     let daemon = fleet.monitor(TARGETS, engine, EACH, "groups");
     let _work = work(&fleet, busy, window);
     thread::sleep(WARM_UP);
+    cells_of_histogram("heartprobe_rtt_seconds", window, || daemon.metrics())
+}
+
+fn cells_of_times(sorted: &[f64]) -> Vec<String> {
+    let mean = sorted.iter().sum::<f64>() / sorted.len() as f64;
+    let mut cells = vec![sorted.len().to_string(), time(mean)];
+    cells.extend(SHARES.map(|share| quantile(sorted, share).map_or("-".into(), time)));
+    cells
+}
+
+/// Describes what the histogram `name` observes during a `window`.
+fn cells_of_histogram(name: &str, window: Duration, scrape: impl Fn() -> String) -> Vec<String> {
     let times = || {
-        let (text, mut times) = (daemon.metrics(), Histogram::default());
-        let read = metrics::read(text.as_bytes(), |sample| {
-            times.add("heartprobe_rtt_seconds", sample)
-        });
+        let (text, mut times) = (scrape(), Histogram::default());
+        let read = metrics::read(text.as_bytes(), |sample| times.add(name, sample));
         read.expect("its metrics are valid");
         times
     };
     let before = times();
     thread::sleep(window);
-    times().since(&before)
+    let times = times().since(&before);
+    let mut cells = vec![times.count().to_string(), time(times.mean())];
+    cells.extend(SHARES.map(|share| bound(times.quantile(share))));
+    cells
 }
 
 /// Other work of ordinary priority on every core, if wanted; it ends when it is dropped. In the namespace, so that it ends
 /// with the bench in any case.
 fn work(fleet: &Fleet, wanted: bool, window: Duration) -> Vec<Process> {
-    let most = (WARM_UP + 3 * window).as_secs();
+    // smokeping_prober takes 11 s to start.
+    let most = (5 * WARM_UP + 3 * window).as_secs();
     let count = if wanted { cores() } else { 0 };
     let start = |_| {
         let mut shell = Command::new("sh");

@@ -3,7 +3,10 @@
 use std::{
     io::{self, BufRead as _, BufReader, Read as _, Write as _},
     net::{SocketAddr, TcpStream},
-    sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+    sync::{
+        Mutex,
+        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+    },
     thread,
     time::{Duration, Instant},
 };
@@ -26,12 +29,18 @@ const WARM_UP: Duration = Duration::from_secs(1);
 #[derive(Default)]
 struct Asked {
     probes: AtomicU64,
-    successes: AtomicU64,
+    /// The round-trip time of each success, s.
+    round_trips: Mutex<Vec<f64>>,
     stop: AtomicBool,
 }
 
-/// Has it ping so many targets once a second each.
+/// Returns what so many targets cost it.
 pub fn measure(fleet: &Fleet, targets: u32, window: Duration) -> Result<Line, String> {
+    run(fleet, targets, window).map(|(line, _)| line)
+}
+
+/// Has it ping so many targets once a second each. Also returns the sorted round-trip times, s.
+pub fn run(fleet: &Fleet, targets: u32, window: Duration) -> Result<(Line, Vec<f64>), String> {
     let config = "modules: {bench: {timeout: 900ms, prober: icmp}}\n";
     let exporter = Exporter::start(fleet, PROGRAM, config, 9115)?;
     let hosts: Vec<_> = addresses(targets).map(|host| host.to_string()).collect();
@@ -56,18 +65,20 @@ pub fn measure(fleet: &Fleet, targets: u32, window: Duration) -> Result<Line, St
             });
         }
         thread::sleep(WARM_UP);
+        asked.round_trips.lock().expect("no worker panics").clear();
         let line = exporter.watch("blackbox_exporter", targets, window, || asked.counts());
         asked.stop.store(true, Relaxed);
         line
     });
-    Ok(line)
+    let mut times = asked.round_trips.into_inner().expect("no worker panics");
+    times.sort_by(f64::total_cmp);
+    Ok((line, times))
 }
 
 impl Asked {
     fn counts(&self) -> (f64, f64) {
-        let [probes, successes] =
-            [&self.probes, &self.successes].map(|count| count.load(Relaxed) as f64);
-        (probes, successes)
+        let successes = self.round_trips.lock().expect("no worker panics").len();
+        (self.probes.load(Relaxed) as f64, successes as f64)
     }
 
     /// Asks for each of these hosts once a second, each at its place in the second.
@@ -87,8 +98,11 @@ impl Asked {
                     return Ok(());
                 }
                 self.probes.fetch_add(1, Relaxed);
-                if connection.probe(host)? {
-                    self.successes.fetch_add(1, Relaxed);
+                if let Some(time) = connection.probe(host)? {
+                    self.round_trips
+                        .lock()
+                        .expect("no worker panics")
+                        .push(time);
                 }
             }
         }
@@ -107,8 +121,8 @@ impl Connection {
         Ok(Self(BufReader::new(stream)))
     }
 
-    /// Returns whether this host answers.
-    fn probe(&mut self, host: &str) -> io::Result<bool> {
+    /// Returns the round-trip time if this host answers, s.
+    fn probe(&mut self, host: &str) -> io::Result<Option<f64>> {
         let request =
             format!("GET /probe?module=bench&target={host} HTTP/1.1\r\nHost: exporter\r\n\r\n");
         self.0.get_mut().write_all(request.as_bytes())?;
@@ -125,7 +139,10 @@ impl Connection {
             None => self.read_chunks()?,
         };
         let body = String::from_utf8_lossy(&body);
-        Ok(body.lines().any(|line| line == "probe_success 1"))
+        let value = |series| body.lines().find_map(|line| line.strip_prefix(series));
+        let time = value(r#"probe_icmp_duration_seconds{phase="rtt"} "#);
+        let time = time.filter(|_| value("probe_success ") == Some("1"));
+        Ok(time.and_then(|time| time.parse().ok()))
     }
 
     fn read(&mut self, length: usize) -> io::Result<Vec<u8>> {

@@ -16,7 +16,7 @@ pub const PROGRAM: &str = "prometheus-smokeping-prober";
 const START: Duration = Duration::from_millis(10);
 
 /// Has it ping so many targets once a second.
-pub fn measure(fleet: &Fleet, targets: u32, window: Duration) -> Result<Line, String> {
+pub fn start(fleet: &Fleet, targets: u32) -> Result<Exporter, String> {
     let mut config =
         "targets:\n- interval: 1s\n  network: ip4\n  protocol: icmp\n  hosts:\n".to_owned();
     for host in addresses(targets) {
@@ -24,6 +24,12 @@ pub fn measure(fleet: &Fleet, targets: u32, window: Duration) -> Result<Line, St
     }
     let exporter = Exporter::start(fleet, PROGRAM, &config, 9374)?;
     thread::sleep(START * targets + Duration::from_secs(1));
+    Ok(exporter)
+}
+
+/// Returns what so many targets cost it.
+pub fn measure(fleet: &Fleet, targets: u32, window: Duration) -> Result<Line, String> {
+    let exporter = start(fleet, targets)?;
     Ok(exporter.watch("smokeping_prober", targets, window, || {
         let answer = http::get(&fleet.net.monitor, exporter.at, "/metrics");
         let scrape = Scrape::parse(&answer.map(|answer| answer.body).unwrap_or_default());
