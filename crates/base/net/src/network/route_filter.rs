@@ -119,25 +119,31 @@ fn disturbed_by(changed: IpNet) -> IpNet {
     }
 }
 
-/// Sorted addresses, so that a million of IPv4 take 4 MB.
+/// Sorted ranges of consecutive addresses, each as its first and its last.
 #[derive(Debug, Default)]
 struct AddressSet {
-    v4: Vec<u32>,
-    v6: Vec<u128>,
+    v4: Vec<[u32; 2]>,
+    v6: Vec<[u128; 2]>,
 }
 
 impl AddressSet {
     fn extend(&mut self, addresses: impl IntoIterator<Item = IpAddr>) {
-        fn compact<T: Ord>(addresses: &mut Vec<T>) {
+        fn compact<T: Ord + Copy + Into<u128>>(ranges: &mut Vec<[T; 2]>) {
             // The stable sort merges a short tail in linear time.
-            addresses.sort();
-            addresses.dedup();
-            addresses.shrink_to_fit();
+            ranges.sort();
+            ranges.dedup_by(|&mut [first, last], [_, end]| {
+                let is_joined = first.into().saturating_sub((*end).into()) <= 1;
+                if is_joined {
+                    *end = last.max(*end);
+                }
+                is_joined
+            });
+            ranges.shrink_to_fit();
         }
         for address in addresses {
             match address {
-                IpAddr::V4(v4) => self.v4.push(v4.to_bits()),
-                IpAddr::V6(v6) => self.v6.push(v6.to_bits()),
+                IpAddr::V4(v4) => self.v4.push([v4.to_bits(); 2]),
+                IpAddr::V6(v6) => self.v6.push([v6.to_bits(); 2]),
             }
         }
         compact(&mut self.v4);
@@ -145,9 +151,9 @@ impl AddressSet {
     }
 
     fn overlaps(&self, prefix: IpNet) -> bool {
-        fn any_between<T: Ord + Copy>(sorted: &[T], first: T, last: T) -> bool {
-            let next = sorted.get(sorted.partition_point(|&address| address < first));
-            next.is_some_and(|&address| address <= last)
+        fn any_between<T: Ord + Copy>(sorted: &[[T; 2]], first: T, last: T) -> bool {
+            let next = sorted.get(sorted.partition_point(|&[_, end]| end < first));
+            next.is_some_and(|&[start, _]| start <= last)
         }
         match prefix {
             IpNet::V4(net) => any_between(&self.v4, net.network().into(), net.broadcast().into()),
@@ -188,6 +194,23 @@ mod tests {
         ] {
             let skipped = [false, true].map(|during| filter.skip(&on_link(prefix, 2), during));
             assert_eq!(skipped, expected, "{prefix}");
+        }
+    }
+
+    #[test]
+    fn ranges_have_exactly_the_watched_addresses() {
+        let address = |last| IpAddr::from([255, 255, 255, last]);
+        let (batches, mut set) = (
+            [[3, 1, 2, 9, 255], [2, 5, 8, 254, 255]],
+            AddressSet::default(),
+        );
+        for batch in batches {
+            set.extend(batch.map(address));
+        }
+        assert_eq!(set.v4.len(), 4);
+        for last in 0..=u8::MAX {
+            let is_watched = batches.as_flattened().contains(&last);
+            assert_eq!(set.overlaps(address(last).into()), is_watched, "{last}");
         }
     }
 
