@@ -6,7 +6,7 @@
 //! outages.
 
 use std::{
-    collections::HashMap,
+    collections::{BTreeMap, HashMap},
     hash::{DefaultHasher, Hash as _, Hasher as _},
     sync::{Arc, atomic::Ordering::Relaxed},
 };
@@ -24,16 +24,12 @@ use crate::{
 /// Groups and zones have metrics up to this number, the coarsest first.
 const MOST_EXPOSED: usize = 2_000;
 
-const NONE: u32 = u32::MAX;
-
 /// What is known of one host.
 #[derive(Clone, Copy, Debug, Default)]
 struct Cursor {
     /// Its newest reply and its tally at the last sample.
     seq: u32,
     tally: [u16; 2],
-    /// Its own series, or [`NONE`].
-    own: u32,
     /// An index into [`Sampler::scopes`].
     scopes: u32,
 }
@@ -53,6 +49,8 @@ pub(super) struct Sampler {
     fleet: Arc<Fleet>,
     topology: Vec<String>,
     cursors: Vec<Cursor>,
+    /// The series of single hosts. A large fleet has few.
+    host_series: BTreeMap<TargetIndex, u32>,
     series: Vec<Collected>,
     /// The series of the group and zones that some hosts share.
     scopes: Vec<Box<[u32]>>,
@@ -129,7 +127,7 @@ impl Sampler {
             } else {
                 host_state(snapshot.verdict(host))
             };
-            let own = Some(&cursor.own).filter(|&&own| own != NONE);
+            let own = self.host_series.get(&host);
             for &series in self.scopes[cursor.scopes as usize].iter().chain(own) {
                 self.series[series as usize].samples.add(state, rtt, pings);
             }
@@ -146,11 +144,11 @@ impl Sampler {
             if self.board.records_hosts(fleet.class_of(target)) {
                 return None;
             }
-            let cursor = &mut self.cursors[host.get()];
-            cursor.own = NONE;
-            cursor.scopes = *self
-                .scope_numbers
-                .get(&zone_key(fleet, target, &self.topology))?;
+            self.host_series.remove(&host);
+            self.cursors[host.get()].scopes =
+                *self
+                    .scope_numbers
+                    .get(&zone_key(fleet, target, &self.topology))?;
         }
         Some(())
     }
@@ -172,15 +170,15 @@ impl Sampler {
             })
         };
         let (mut exposed, mut previous, mut scopes) = (HashMap::new(), None, 0);
+        self.host_series.clear();
         self.scopes.clear();
         self.scope_numbers.clear();
         for (host, target) in fleet.iter() {
             let (cursor, class) = (&mut self.cursors[host.get()], fleet.class_of(target));
-            cursor.own = if self.board.records_hosts(class) {
-                number(&Series::host(&fleet.id_of(target)))
-            } else {
-                NONE
-            };
+            if self.board.records_hosts(class) {
+                let series = number(&Series::host(&fleet.id_of(target)));
+                self.host_series.insert(host, series);
+            }
             // Neighbours usually share their labels.
             let traits = Some((class.group, target.labels));
             if std::mem::replace(&mut previous, traits) != traits {
