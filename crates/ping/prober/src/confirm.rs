@@ -27,6 +27,12 @@ pub(super) struct Confirmations {
 }
 
 impl Confirmations {
+    /// Frees the room that a peak has left.
+    pub(super) fn shrink(&mut self) {
+        self.watched.shrink();
+        self.due.shrink();
+    }
+
     /// Sets the classes of the fleet.
     pub(super) fn set_classes(&mut self, classes: &[Class]) {
         let is_on = classes.iter().any(|class| class.confirm_interval.is_some());

@@ -218,6 +218,10 @@ impl Wheel {
         let targets = &mut self.slots[usize::from(slot)];
         if let Some(at) = targets.iter().position(|&t| t == target) {
             targets.swap_remove(at);
+            // A new prober takes over a large part of the targets.
+            if 2 * targets.len() < targets.capacity() {
+                targets.shrink_to_fit();
+            }
             self.holes.push(slot);
             self.targets -= 1;
             self.seek(self.next);

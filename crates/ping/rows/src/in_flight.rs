@@ -120,6 +120,18 @@ mod tests {
 
     use super::*;
 
+    #[test]
+    fn shrinking_frees_the_room_of_a_peak_and_keeps_every_ping() {
+        let ping = |seq: u32| PingInFlight::new(TargetIndex(0), seq, Moment(seq.into()));
+        let mut flights = PingsInFlight::default();
+        (0..20_000).for_each(|seq| flights.push(1, ping(seq)));
+        while flights.pop_ended(Moment(19_000)).is_some() {}
+        flights.shrink();
+        assert!(flights.queues[0].1.capacity() < 2_000);
+        let left = std::iter::from_fn(|| flights.pop_ended(Moment(20_000)));
+        assert!(left.eq((19_000..20_000).map(ping)));
+    }
+
     proptest! {
         /// Each ping ends once, and not before its timeout.
         #[test]
