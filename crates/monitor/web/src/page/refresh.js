@@ -20,7 +20,7 @@ export function refresh(load, show, isSteady) {
     let turn = 0;
     let hasChanged = false;
     let restUntil = 0;
-    const afterChange = () => Math.max(WAIT.changed, Math.min(restUntil - performance.now(), WAIT.usual));
+    const afterChange = () => Math.max(WAIT.changed, Math.min(restUntil - performance.now(), WAIT.followed));
     const wait = () => {
         if (hasChanged) {
             return afterChange();
