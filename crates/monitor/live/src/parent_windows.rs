@@ -30,7 +30,7 @@ struct Cut {
 }
 
 impl Cut {
-    /// A host that was dead before the cut keeps its incident and its actions.
+    /// A host that was dead before the cut keeps its incident.
     fn explains(self, verdict: Verdict) -> bool {
         let is_new = verdict.since() >= self.first_end.unwrap_or(self.last_seen);
         match verdict.state() {
