@@ -171,13 +171,19 @@ impl Register {
                 .map(|&host| (hash(host), false, host))
                 .collect();
             hosts.sort_unstable();
+            // Most entries match no candidate, and this filter spares them the search.
+            let (mut has_prefix, prefix) =
+                (vec![false; 1 << 16], |hash: u64| (hash >> 48) as usize);
+            for &(hash, ..) in &hosts {
+                has_prefix[prefix(hash)] = true;
+            }
             Arc::make_mut(&mut self.0).retain_mut(|entry| {
                 let wanted = match by {
                     By::Key if entry.marks == Marks::default() => 0,
                     By::Key | By::OldKey => entry.key,
                     By::Mark(mark) | By::Name(mark) => mark(&entry.marks),
                 };
-                if wanted == 0 || entry.age(clock) > max_age {
+                if wanted == 0 || !has_prefix[prefix(wanted)] || entry.age(clock) > max_age {
                     return true;
                 }
                 let at = hosts
