@@ -330,3 +330,21 @@ fn patched_census_equals_a_new_one() {
     }
     assert!(patches > 200, "{patches}");
 }
+
+#[test]
+fn scope_of_each_kind_of_domain_survives_packing() {
+    let parent = heartprobe_fleet::TargetId {
+        group: "switches".into(),
+        target: "tor-1".into(),
+    };
+    let mut census = Census::default();
+    for scope in [
+        IncidentScope::label("rack", "r1"),
+        IncidentScope::Parent(parent),
+        IncidentScope::Fleet,
+    ] {
+        let domain = census.number(&scope);
+        assert_eq!(census.find(&scope), Some(domain));
+        assert_eq!(census[domain].scope(), scope);
+    }
+}
