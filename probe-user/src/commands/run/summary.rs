@@ -22,6 +22,9 @@ const MAX_ROWS: usize = 256;
 /// The length of a list that is cut short.
 const FEW: usize = 12;
 
+/// How many hosts with the same cause still get a line each.
+const MAX_REPEATS: usize = 3;
+
 /// The width at which the list of silent hosts wraps.
 const WIDTH: usize = 79;
 
@@ -110,19 +113,23 @@ pub fn text(hosts: Vec<HostResult>, elapsed: Duration) -> String {
     text.to_string()
 }
 
-/// Gives a few hosts a line each.
+/// Gives a few hosts a line each, unless that would only repeat one cause.
 fn write_silent(f: &mut fmt::Formatter<'_>, title: &str, hosts: &[&HostResult]) -> fmt::Result {
-    if hosts.len() <= FEW {
-        for host in hosts {
-            writeln!(
-                f,
-                "{}: {} sent, 0 received: {}",
-                host.name, host.sent, host.cause
-            )?;
-        }
-        return Ok(());
+    if hosts.len() > FEW {
+        return write_ranges(f, title, hosts);
     }
-    write_ranges(f, title, hosts)
+    if hosts.len() > MAX_REPEATS && hosts.iter().all(|host| host.cause == hosts[0].cause) {
+        write_ranges(f, title, hosts)?;
+        return writeln!(f, "  {}", hosts[0].cause);
+    }
+    for host in hosts {
+        writeln!(
+            f,
+            "{}: {} sent, 0 received: {}",
+            host.name, host.sent, host.cause
+        )?;
+    }
+    Ok(())
 }
 
 /// Lists hosts. Consecutive IPv4 addresses form a range.
@@ -182,6 +189,13 @@ no reply from 252 hosts:  10.0.0.1  10.0.0.3-10.0.0.8  10.0.0.10-10.0.0.254
 2 of 254 hosts replied in 4 s
 ";
         assert_eq!(text, expected);
+    }
+
+    #[test]
+    fn shared_cause_of_silent_hosts_is_written_once() {
+        let text = summary(11, |_| &[]);
+        assert!(text.contains("11 hosts:  10.0.0.1-10.0.0.11\n"), "{text}");
+        assert_eq!(text.matches(&Cause::PortClosed.to_string()).count(), 1);
     }
 
     #[test]
