@@ -291,6 +291,14 @@ fn page_recovers_from_lost_answers() {
     browser.until(&map_shows("up"));
     browser.until("streams.some(({ readyState }) => readyState === EventSource.OPEN)");
 
+    // It leaves the stream in a flood of changes, and joins it again.
+    browser.until(
+        "(window.flooded ??= streams.at(-1),
+          Array.from({ length: 1000 }, () => flooded.dispatchEvent(new MessageEvent('message'))),
+          flooded.readyState === EventSource.CLOSED)",
+    );
+    browser.until("streams.at(-1).readyState === EventSource.OPEN");
+
     // The list does not depend on the pass over the fleet.
     browser.run_before_pages(
         "const send = fetch;

@@ -20,7 +20,7 @@ export function refresh(load, show, isSteady) {
     let turn = 0;
     let hasChanged = false;
     let restUntil = 0;
-    const afterChange = () => Math.max(WAIT.changed, Math.min(restUntil - performance.now(), WAIT.followed));
+    const afterChange = () => Math.max(WAIT.changed, restUntil - performance.now());
     const wait = () => {
         if (hasChanged) {
             return afterChange();
@@ -39,7 +39,7 @@ export function refresh(load, show, isSteady) {
         const began = performance.now();
         const answer = await load().catch(() => null);
         if (turn === thisTurn) {
-            restUntil = performance.now() + REST * (performance.now() - began);
+            restUntil = performance.now() + Math.min(REST * (performance.now() - began), WAIT.followed);
             timer = setTimeout(look, wait());
             show(answer);
         }
@@ -72,7 +72,7 @@ function followChanges(notice) {
             changes += 1;
             if (changes === MOST_CHANGES) {
                 target.close();
-                setTimeout(() => target === stream && follow(), WAIT.usual);
+                setTimeout(() => target === stream && rejoin(), WAIT.usual);
             }
         });
         stream?.addEventListener('error', ({ target }) => {
@@ -81,6 +81,10 @@ function followChanges(notice) {
                 setTimeout(() => target === stream && follow(), WAIT.usual);
             }
         });
+    };
+    const rejoin = () => {
+        follow();
+        stream?.addEventListener('open', notice);
     };
     document.addEventListener('visibilitychange', follow);
     follow();
