@@ -130,37 +130,20 @@ impl RuleView<'_> {
 
     fn waits_for_parent(&self, parents: &ParentWindows, host: TargetIndex) -> bool {
         !self.overview.maintenance.is_empty()
-            && (parents.cover(self.overview, host)
-                || self.has_returning_ancestor(host)
-                || self.overview.verdict(host).state() == State::Dead && self.is_cut_off(host))
+            && (parents.cover(self.overview, host) || self.has_unsettled_ancestor(host))
     }
 
-    /// Returns whether planned work blocks every path to a host, so that it cannot show a recovery.
-    fn is_cut_off(&self, host: TargetIndex) -> bool {
-        let (overview, parents) = (self.overview, self.parents_of(host));
-        let blocks = |parent| {
-            !overview.verdict(parent).state().is_up()
-                && (has_timed_window(overview, parent) || self.is_cut_off(parent))
-        };
-        !parents.is_empty() && parents.iter().all(|parent| parent.is_some_and(blocks))
-    }
-
-    fn parents_of(&self, host: TargetIndex) -> &[Option<TargetIndex>] {
-        let fleet = &self.overview.fleet;
-        fleet
+    /// A monitor that has just started has not seen the cut, but knows when the parent came back, or
+    /// fell silent for a second reboot.
+    fn has_unsettled_ancestor(&self, host: TargetIndex) -> bool {
+        let (overview, fleet) = (self.overview, &self.overview.fleet);
+        let parents = fleet
             .target(host)
-            .map_or(&[], |own| fleet.parents(own.class))
-    }
-
-    /// A monitor that has just started has not seen the cut, but knows when the parent came back.
-    fn has_returning_ancestor(&self, host: TargetIndex) -> bool {
-        let (overview, parents) = (self.overview, self.parents_of(host));
+            .map_or(&[][..], |own| fleet.parents(own.class));
         parents.iter().flatten().any(|&parent| {
-            let verdict = overview.verdict(parent);
-            verdict.state().is_up()
-                && self.now < verdict.since() + GRACE
+            self.now < overview.verdict(parent).since() + GRACE
                 && has_timed_window(overview, parent)
-                || self.has_returning_ancestor(parent)
+                || self.has_unsettled_ancestor(parent)
         })
     }
 
