@@ -6,7 +6,7 @@ use heartprobe_values::egress::AddressSets;
 use probe_common::index::{ServiceIndex, TargetIndex};
 
 use super::{
-    Fleet, Group, Service, SharedAddresses, SharedNames, TargetId, name_search::NameIndex,
+    Fleet, Service, SharedAddresses, SharedNames, TargetId, name_search::NameIndex,
     namesakes::AmbiguousNames, numbers::Numbers, parents::ParentsOfClasses,
 };
 
@@ -76,34 +76,6 @@ impl Fleet {
             let mut alike = numbers.get(upper_half(key)).map(TargetIndex);
             alike.find(|&index| other_key(index) == Some(key))
         })
-    }
-
-    /// Works like [`Self::named`], if only the `candidates` can have a target of that name.
-    pub(super) fn named_among<'a>(
-        &self,
-        name: &str,
-        candidates: impl Iterator<Item = &'a Group>,
-    ) -> Vec<TargetIndex> {
-        let exists = |group: &&Group| !group.gone;
-        let find = |group: &Group, target: &str| {
-            self.find_written(&TargetId {
-                group: group.name.clone(),
-                target: target.into(),
-            })
-        };
-        let called_so: Vec<_> = candidates
-            .filter(exists)
-            .filter_map(|group| find(group, name))
-            .collect();
-        if !called_so.is_empty() || !name.contains('/') {
-            return called_so;
-        }
-        let in_group = |group: &Group| {
-            let target = name.strip_prefix(&*group.name)?.strip_prefix('/')?;
-            find(group, target)
-        };
-        let mut groups = self.groups.iter().filter(exists);
-        groups.find_map(in_group).into_iter().collect()
     }
 
     /// Returns the candidates for the key of a target or service. Hash collisions rarely add a wrong one.

@@ -8,7 +8,7 @@ use std::sync::{
 use probe_common::index::TargetIndex;
 
 use super::{
-    Fleet,
+    Fleet, Group, TargetId,
     numbers::{Numbers, hash},
 };
 
@@ -47,6 +47,34 @@ impl Fleet {
             groups.iter().map(|&group| &self.groups[group as usize]),
         )
     }
+
+    /// Works like [`Self::named`], if only the `candidates` can have a target of that name.
+    fn named_among<'a>(
+        &self,
+        name: &str,
+        candidates: impl Iterator<Item = &'a Group>,
+    ) -> Vec<TargetIndex> {
+        let exists = |group: &&Group| !group.gone;
+        let find = |group: &Group, target: &str| {
+            self.find_written(&TargetId {
+                group: group.name.clone(),
+                target: target.into(),
+            })
+        };
+        let called_so: Vec<_> = candidates
+            .filter(exists)
+            .filter_map(|group| find(group, name))
+            .collect();
+        if !called_so.is_empty() || !name.contains('/') {
+            return called_so;
+        }
+        let in_group = |group: &Group| {
+            let target = name.strip_prefix(&*group.name)?.strip_prefix('/')?;
+            find(group, target)
+        };
+        let mut groups = self.groups.iter().filter(exists);
+        groups.find_map(in_group).into_iter().collect()
+    }
 }
 
 /// `gw` and `gw@192.0.2.1` can mean the same target, so they have the same key.
@@ -59,7 +87,7 @@ mod tests {
     use probe_common::index::ClassIndex;
 
     use super::*;
-    use crate::{Class, Group, Name, Origin, Target};
+    use crate::{Class, Name, Origin, Target};
 
     #[test]
     fn index_finds_the_same_targets_and_asks_few_groups() {
