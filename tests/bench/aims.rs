@@ -35,7 +35,7 @@ const LAG: f64 = 0.002;
 impl Aims {
     /// Those that these runs can tell of.
     pub fn of(runs: &[Inside], baseline: Baseline) -> Self {
-        let (fastest, _) = Engine::fastest();
+        let fastest = Engine::fastest();
         let runs = runs.iter().filter(|run| run.line.name == fastest.name());
         Self(runs.flat_map(|run| of_run(run, baseline)).collect())
     }

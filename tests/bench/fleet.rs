@@ -93,10 +93,9 @@ impl Engine {
         }
     }
 
-    /// Returns the fastest that this machine has, and the shortest interval at which it pings [`MOST`] targets.
-    pub fn fastest() -> (Self, Duration) {
-        let engine = Self::of_this_machine().next().unwrap_or(Self::AfXdp);
-        (engine, Duration::from_secs((MOST / engine.most()).into()))
+    /// Returns the fastest that this machine has.
+    pub fn fastest() -> Self {
+        Self::of_this_machine().next().unwrap_or(Self::AfXdp)
     }
 }
 

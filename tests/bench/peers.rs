@@ -110,7 +110,7 @@ pub fn run(plan: &Plan, baseline: Baseline) -> Vec<Line> {
 /// Measures heartprobe, which pings them in the same way.
 fn own(fleet: &Fleet, plan: &Plan) -> Vec<Line> {
     let mut lines = Vec::new();
-    for engine in [Engine::fastest().0, Engine::SocketTc, Engine::SocketsAlone] {
+    for engine in [Engine::fastest(), Engine::SocketTc, Engine::SocketsAlone] {
         let steady = OWN_SIZES.map(|targets| (targets, Duration::from_secs(1)));
         // More pings than two probers can send.
         let unlimited = ((3 * engine.most()).min(MOST), Duration::from_millis(300));
