@@ -30,6 +30,8 @@ pub struct SlowPolicy {
     pub factor: f64,
     /// A high round-trip time also exceeds the usual one by this much.
     pub margin: Duration,
+    /// A round-trip time this far above the usual one is high, whatever the factor and the margin.
+    pub rise: Option<Duration>,
     /// How long round-trip times must stay high.
     pub after: Duration,
 }
@@ -39,6 +41,7 @@ impl Default for SlowPolicy {
         Self {
             factor: 2.0,
             margin: Duration::from_millis(5),
+            rise: None,
             after: Duration::from_mins(5),
         }
     }
@@ -48,6 +51,11 @@ impl SlowPolicy {
     /// Returns the time between two samples.
     pub fn sample_interval(&self) -> Duration {
         self.after / SLOW_SAMPLES.into()
+    }
+
+    fn is_high(&self, rtt: Duration, usual: Duration) -> bool {
+        rtt > usual.mul_f64(self.factor).max(usual + self.margin)
+            || self.rise.is_some_and(|rise| rtt > usual + rise)
     }
 }
 
@@ -114,8 +122,7 @@ impl RttBaseline {
             };
             return self;
         }
-        let usual = decode(self.usual);
-        if rtt > usual.mul_f64(policy.factor).max(usual + policy.margin) {
+        if policy.is_high(rtt, decode(self.usual)) {
             self.high = match self.evidence {
                 0 => sample,
                 _ => towards(self.high, sample, 4),

@@ -10,17 +10,19 @@ use heartprobe_yaml::{Field, keys};
 use super::{
     labels::{INVALID_NAME, read_labels},
     selectors::{read_groups, read_words},
+    settings::values::or_off,
     top_keys::TopKeys,
 };
 
 keys!(
     IncidentKeys: resolve_after, max_open, severities, loss_threshold, slow_factor, slow_margin,
-    slow_after, owner_label
+    slow_rise, slow_after, owner_label
 );
 keys!(RuleKeys: groups, labels, kinds, severity);
 
 const RESOLVE_TIMES: RangeInclusive<Duration> = Duration::ZERO..=Duration::from_hours(24);
 const SLOW_MARGINS: RangeInclusive<Duration> = Duration::ZERO..=Duration::from_secs(4);
+const SLOW_RISES: RangeInclusive<Duration> = Duration::from_millis(1)..=Duration::from_secs(4);
 const SLOW_TIMES: RangeInclusive<Duration> = Duration::from_secs(10)..=Duration::from_hours(24);
 
 /// Each open incident is a series, and is announced to the other monitors.
@@ -73,6 +75,7 @@ fn read_slow(keys: &IncidentKeys<'_>) -> SlowPolicy {
             .slow_margin
             .duration(&SLOW_MARGINS)
             .unwrap_or(default.margin),
+        rise: or_off(&keys.slow_rise, |field| field.duration(&SLOW_RISES)).flatten(),
         after: keys
             .slow_after
             .duration(&SLOW_TIMES)

@@ -1,6 +1,6 @@
 //! How targets are probed and judged: the keys that `defaults`, groups and overrides share.
 
-mod values;
+pub(crate) mod values;
 
 use std::{net::IpAddr, ops::RangeInclusive, sync::Arc, time::Duration};
 

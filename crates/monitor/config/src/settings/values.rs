@@ -28,7 +28,7 @@ pub(super) fn probe(field: &Field<'_>) -> Option<Probe> {
     clippy::option_option,
     reason = "the outer option tells whether the key is set"
 )]
-pub(super) fn or_off<T>(field: &Field<'_>, read: fn(&Field<'_>) -> Option<T>) -> Option<Option<T>> {
+pub(crate) fn or_off<T>(field: &Field<'_>, read: fn(&Field<'_>) -> Option<T>) -> Option<Option<T>> {
     match field.value()? {
         Value::Text(text) if matches!(&**text, "off" | "false") => Some(None),
         _ => read(field).map(Some),

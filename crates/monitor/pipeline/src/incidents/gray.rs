@@ -251,12 +251,18 @@ fn not_pinged(overview: &Overview<'_>) -> Vec<TargetIndex> {
 }
 
 fn sample_round_trips(live: &Live, overview: &Overview<'_>, settings: &IncidentSettings) {
-    for (index, _) in overview.own.fleet.iter() {
+    let fleet = &overview.own.fleet;
+    for (index, target) in fleet.iter() {
+        let mut policy = settings.slow;
+        // The time of a connection includes the server's work, which varies by more than a path.
+        if fleet.class_of(target).probe.is_connection() {
+            policy.rise = None;
+        }
         if let (seq @ 1.., rtt) = live.observed.pong(index) {
             let rtt = Duration::from_nanos(rtt);
             live.observed
                 .quality
-                .learn(index, |baseline| baseline.after(seq, rtt, &settings.slow));
+                .learn(index, |baseline| baseline.after(seq, rtt, &policy));
         }
     }
 }
