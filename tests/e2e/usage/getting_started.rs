@@ -209,12 +209,12 @@ fn alerting_page_leads_to_a_message() {
     let monitor = Machine::start(&net.monitor);
     monitor.succeed(INSTALLED);
 
-    let page = fs::read_to_string(root().join("docs/alerting.md")).unwrap();
+    let page = fs::read_to_string(root().join("docs/guides/prometheus.md")).unwrap();
     for rest in page.split("```yaml\n# add to ").skip(1) {
         let (file, lines) = rest.split_once("```").unwrap().0.split_once('\n').unwrap();
         monitor.succeed(&format!("cat >> {file} <<'END'\n{lines}END"));
     }
-    for block in blocks("docs/alerting.md") {
+    for block in blocks("docs/guides/prometheus.md") {
         monitor.follow(&block, "");
     }
 
