@@ -16,6 +16,7 @@ pub mod cgroup;
 pub mod cluster;
 pub mod config;
 pub mod daemon;
+pub mod delay_line;
 pub mod dns;
 pub mod etcd;
 pub mod frame;

@@ -23,6 +23,8 @@ pub struct Frame {
     pub bytes: Vec<u8>,
     /// When it was received: ns of the monotonic clock.
     pub time: u64,
+    /// The same time as the kernel gave it, since the Unix epoch.
+    pub wall_time: Duration,
     /// Whether its checksum is left for a network card to fill in: a veth pair passes such frames on as they are.
     pub unfinished_checksum: bool,
 }
@@ -66,11 +68,15 @@ impl Frames {
         let mut frame = Frame {
             bytes: initialised(&buffer[..length]),
             time: 0,
+            wall_time: Duration::ZERO,
             unfinished_checksum: false,
         };
         for (level, kind, data) in control_messages(&initialised(&control[..used])) {
             match (level, kind) {
-                (libc::SOL_SOCKET, libc::SCM_TIMESTAMPNS) => frame.time = monotonic(&data)?,
+                (libc::SOL_SOCKET, libc::SCM_TIMESTAMPNS) => {
+                    frame.wall_time = wall_time(&data)?;
+                    frame.time = monotonic(frame.wall_time)?;
+                }
                 (libc::SOL_PACKET, libc::PACKET_AUXDATA) => {
                     let status = u32::from_ne_bytes(*data.first_chunk()?);
                     frame.unfinished_checksum = status & libc::TP_STATUS_CSUMNOTREADY != 0;
@@ -171,15 +177,19 @@ fn control_messages(mut control: &[u8]) -> Vec<(i32, i32, Vec<u8>)> {
     messages
 }
 
-/// Returns the kernel's time of a frame (a `timespec` of the wall clock) on the monotonic clock, ns.
-fn monotonic(timespec: &[u8]) -> Option<u64> {
-    let number = |at| Some(i64::from_ne_bytes(*timespec.get(at..)?.first_chunk()?));
-    let wall = nanos(number(0)?, number(8)?);
+/// Reads the kernel's time of a frame, a `timespec` of the wall clock.
+fn wall_time(timespec: &[u8]) -> Option<Duration> {
+    let number = |at| Some(u64::from_ne_bytes(*timespec.get(at..)?.first_chunk()?));
+    Some(Duration::new(number(0)?, number(8)? as u32))
+}
+
+/// Returns a time of the wall clock on the monotonic clock, ns.
+fn monotonic(wall: Duration) -> Option<u64> {
     let clock = |id| {
         let now = clock_gettime(id);
         nanos(now.tv_sec, now.tv_nsec)
     };
-    let age = clock(ClockId::Realtime) - wall;
+    let age = clock(ClockId::Realtime) - wall.as_nanos() as i64;
     u64::try_from(clock(ClockId::Monotonic) - age).ok()
 }
 

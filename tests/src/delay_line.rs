@@ -1,0 +1,217 @@
+//! A delay line: delays or drops the pings to 198.18.64.0/18, and logs what it really did.
+//!
+//! It answers signed pings and any program's ICMP echo requests, and needs no netem. A busy machine
+//! sends replies later than planned, so tests compare with the log, which has the kernel's time of
+//! each frame.
+//!
+//! Retries look like scheduled pings. But a monitor pings its hosts in turn, so between two pings
+//! to a host that always answers, every other host gets exactly one scheduled ping. A link whose
+//! behaviour depends on that [round](Arrival::round) has a known loss, however often it is retried.
+
+use std::{
+    collections::{BTreeSet, HashMap},
+    net::Ipv4Addr,
+    sync::{Arc, Mutex, mpsc},
+    time::Duration,
+};
+
+use heartprobe_os::clock;
+use probe_common::{
+    icmp,
+    siphash::Key,
+    wire::{Kind, LEN, Message, Packet},
+};
+
+use crate::{
+    frame::{Datagram, Wrapping},
+    net::Namespace,
+    packet::{Frame, Frames},
+    worker::{NAP, Worker, locked},
+};
+
+/// Offsets in an untagged frame of IPv4 without options.
+const ETHER_TYPE: usize = 12;
+const PROTOCOL: usize = 23;
+const SOURCE: usize = 26;
+const DESTINATION: usize = 30;
+const PAYLOAD: usize = 34;
+
+/// What signed replies report: 10 % CPU load and 20 % of the memory.
+const HEALTH: u32 = (1_000 << 16) + 2_000;
+
+/// A ping as it reaches the line.
+#[derive(Clone, Copy, Debug)]
+pub struct Arrival {
+    /// The address that was pinged.
+    pub host: Ipv4Addr,
+    /// The time since the line's first ping.
+    pub elapsed: Duration,
+    /// How many pings the first address of this host's /24 has had.
+    pub round: u32,
+}
+
+/// What the line did with a ping.
+#[derive(Clone, Copy, Debug)]
+pub struct LoggedPing {
+    /// The ping.
+    pub arrival: Arrival,
+    /// When it arrived, since the Unix epoch.
+    pub time: Duration,
+    /// How long before that the monitor stamped it. It is zero for other programs.
+    pub send_delay: Duration,
+    /// How long after its arrival the reply left; `None`: it has not.
+    pub rtt: Option<Duration>,
+}
+
+/// A running delay line, which stops when it is dropped.
+#[derive(Debug)]
+pub struct DelayLine {
+    log: Arc<Mutex<Log>>,
+    _workers: [Worker; 2],
+}
+
+#[derive(Debug, Default)]
+struct Log {
+    pings: Vec<LoggedPing>,
+    /// The replies that have not left yet, with the positions of their pings.
+    waiting: HashMap<Vec<u8>, usize>,
+    /// By the third byte of the address.
+    rounds: HashMap<u8, u32>,
+}
+
+/// When a reply is due, since the Unix epoch, and its frame.
+type PlannedReply = (Duration, Vec<u8>);
+
+impl DelayLine {
+    /// Starts a line for an unkeyed fleet. `link` returns a ping's delay, or `None` to drop it.
+    pub fn start(
+        fleet: &Namespace,
+        link: impl FnMut(Arrival) -> Option<Duration> + Send + 'static,
+    ) -> Self {
+        Self::with_key(fleet, Key::default(), link)
+    }
+
+    /// Starts a line for a fleet with this key.
+    pub fn with_key(
+        fleet: &Namespace,
+        key: Key,
+        mut link: impl FnMut(Arrival) -> Option<Duration> + Send + 'static,
+    ) -> Self {
+        let (tap, log) = (Frames::open_both_ways(fleet), Arc::<Mutex<Log>>::default());
+        let (planned, replies) = mpsc::channel();
+        let own = log.clone();
+        let receiver = Worker::repeat(move || {
+            if let Some(frame) = tap.receive(NAP)
+                && let Some(reply) = locked(&own).add(&frame, &key, &mut link)
+            {
+                let _ = planned.send(reply);
+            }
+        });
+        // A socket does not see its own frames, so the replies leave by another one.
+        let sender = send_when_due(Frames::open(fleet), replies);
+        Self {
+            log,
+            _workers: [sender, receiver],
+        }
+    }
+
+    /// Returns all pings so far, in the order of their arrival.
+    pub fn log(&self) -> Vec<LoggedPing> {
+        locked(&self.log).pings.clone()
+    }
+}
+
+impl Log {
+    /// Logs a ping or the departure of a reply. Returns the reply that a ping is to get.
+    fn add(
+        &mut self,
+        frame: &Frame,
+        key: &Key,
+        link: impl FnOnce(Arrival) -> Option<Duration>,
+    ) -> Option<PlannedReply> {
+        let (bytes, time) = (&frame.bytes, frame.wall_time);
+        if let Some(position) = self.waiting.remove(bytes) {
+            let ping = &mut self.pings[position];
+            ping.rtt = Some(time.saturating_sub(ping.time));
+            return None;
+        }
+        let [198, 18, network @ 64..128, last] = *bytes.get(DESTINATION..PAYLOAD)? else {
+            return None;
+        };
+        let message = signed_ping(bytes, key);
+        let reply = echo_reply(bytes).or_else(|| pong(bytes, message?, key))?;
+        let round = self.rounds.entry(network).or_default();
+        *round += u32::from(last == 1);
+        let arrival = Arrival {
+            host: Ipv4Addr::new(198, 18, network, last),
+            elapsed: time.saturating_sub(self.pings.first().map_or(time, |first| first.time)),
+            round: *round,
+        };
+        let stamped = message.map_or(time, |ping| {
+            Duration::from_nanos(ping.time + clock_offset())
+        });
+        self.pings.push(LoggedPing {
+            arrival,
+            time,
+            send_delay: time.saturating_sub(stamped),
+            rtt: None,
+        });
+        let due = time + link(arrival)?;
+        self.waiting.insert(reply.clone(), self.pings.len() - 1);
+        Some((due, reply))
+    }
+}
+
+/// Returns how far the wall clock is ahead of the monotonic one, ns. A preemption between the two
+/// readings makes the difference too small.
+fn clock_offset() -> u64 {
+    let offset = || clock::realtime() - clock::monotonic().0;
+    offset().max(offset())
+}
+
+fn send_when_due(wire: Frames, replies: mpsc::Receiver<PlannedReply>) -> Worker {
+    let mut queue = BTreeSet::<PlannedReply>::new();
+    Worker::repeat(move || {
+        let now = Duration::from_nanos(clock::realtime());
+        let wait = queue
+            .first()
+            .map_or(NAP, |(due, _)| due.saturating_sub(now));
+        if !wait.is_zero() {
+            queue.extend(replies.recv_timeout(wait.min(NAP)));
+        } else if let Some((_, reply)) = queue.pop_first() {
+            // A frame that does not leave stays unanswered in the log.
+            let _ = wire.send(&reply);
+        }
+    })
+}
+
+/// Returns the monitor's ping at the end of a frame of UDP or ICMP.
+fn signed_ping(frame: &[u8], key: &Key) -> Option<Message> {
+    let packet = Packet::from_bytes(frame.last_chunk::<LEN>()?).ok()?;
+    let message = packet.message().ok()?;
+    let is_valid = frame[PROTOCOL] == icmp::PROTOCOL[0] || packet.signed_by(key);
+    (message.kind == Kind::Ping && is_valid).then_some(message)
+}
+
+fn pong(frame: &[u8], ping: Message, key: &Key) -> Option<Vec<u8>> {
+    let pong = Message {
+        kind: Kind::Pong,
+        health: HEALTH,
+        ..ping
+    };
+    let answer = Datagram::parse(frame)?.answer(pong.encode(key).to_bytes().to_vec());
+    Some(answer.frame(&Wrapping::default()))
+}
+
+fn echo_reply(frame: &[u8]) -> Option<Vec<u8>> {
+    let [kind, _, high, low] = *frame.get(PAYLOAD..)?.first_chunk::<4>()?;
+    let is_ipv4 = frame[ETHER_TYPE..].starts_with(&[0x08, 0x00, 0x45]);
+    (is_ipv4 && frame[PROTOCOL] == icmp::PROTOCOL[0] && kind == icmp::REQUEST[0]).then(|| {
+        let mut reply = frame.to_vec();
+        // Swapping addresses preserves the checksum.
+        reply[..ETHER_TYPE].rotate_left(6);
+        reply[SOURCE..PAYLOAD].rotate_left(4);
+        reply[PAYLOAD..PAYLOAD + 4].copy_from_slice(&icmp::reply_start(false, [high, low]));
+        reply
+    })
+}
