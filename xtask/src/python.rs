@@ -19,6 +19,13 @@ pub const SCHEMATHESIS: PythonTool = PythonTool {
     others: &["hypothesis==6.177.1"],
 };
 
+/// Builds the manual as a site, and checks its links.
+pub const MKDOCS: PythonTool = PythonTool {
+    name: "mkdocs",
+    version: "1.6.1",
+    others: &[],
+};
+
 /// A program from PyPI.
 #[derive(PartialEq)]
 pub struct PythonTool {

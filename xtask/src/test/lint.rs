@@ -5,7 +5,11 @@ use std::{fs, process::Command, time::Duration};
 use anyhow::{Result, ensure};
 
 use super::steps::{StepResult, TestRun};
-use crate::{dashboards, digest, ebpf, npm, process, setup::CARGO_DENY};
+use crate::{
+    dashboards, digest, ebpf, npm, process,
+    python::MKDOCS,
+    setup::{self, CARGO_DENY},
+};
 
 /// The linter of JavaScript, and what `eslint.config.mjs` loads.
 const ESLINT: [&str; 3] = ["eslint@10.17.0", "@eslint/js@10.0.1", "globals@17.15.1"];
@@ -33,6 +37,20 @@ impl TestRun<'_> {
             // Not a failure even in CI: the tests of this program check the dashboards, too.
             Some(reason) => StepResult::LeftOut(reason.to_owned()),
         })
+    }
+
+    /// Builds the manual's site, which fails on a broken link.
+    pub fn manual(&mut self) -> Result<StepResult> {
+        let programs = setup::programs(self.root);
+        if !MKDOCS.is_installed(&programs) {
+            if process::which("pip3").is_none() {
+                return self.cannot("no pip");
+            }
+            MKDOCS.install(self.root, &programs)?;
+        }
+        let mut mkdocs = Command::new(programs.join(MKDOCS.name));
+        process::run(mkdocs.current_dir(self.root).arg("build"))?;
+        Ok(StepResult::Done)
     }
 
     pub fn eslint(&mut self) -> Result<StepResult> {
