@@ -13,6 +13,9 @@ use heartprobe_os::stdout;
 /// The files of `deploy/`, as path and text; `build.rs` lists them.
 const FILES: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/deploy.rs"));
 
+/// The files of `docs/`, as path and content.
+const MANUAL: &[(&str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/docs.rs"));
+
 /// Where the shipped units expect the program.
 const PROGRAM: &str = "/usr/bin/heartprobe";
 
@@ -22,10 +25,11 @@ const HOST_COMPOSE: &str = "compose/compose.host.yaml";
 const CHART: &str = "helm/heartprobe/Chart.yaml";
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// Write out the shipped alert rules, dashboards, systemd units and examples
+/// Write out the Prometheus rules, Grafana dashboards, systemd units and the manual
 ///
-/// They are the folder deploy of this version's sources, which also has the compose file, the Helm chart and the Ansible role. If
-/// a file exists with other content, nothing is written without --force.
+/// They are the folder deploy of this version's sources, which also has the compose file, the Helm
+/// chart and the Ansible role. The manual goes into FOLDER/docs. If a file exists with other
+/// content, nothing is written without --force.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   heartprobe extract deploy
@@ -48,26 +52,32 @@ impl ExtractArgs {
     /// Runs the command.
     pub fn run(self) -> anyhow::Result<ExitCode> {
         self.write()?;
-        let (count, folder, program) = (FILES.len(), self.folder.display(), &self.program);
+        let count = FILES.len() + MANUAL.len();
+        let (folder, program) = (self.folder.display(), &self.program);
         stdout::print(format_args!(
             "wrote {count} files to {folder}:\n  \
              *.service     systemd units, which start {program}\n  \
              prometheus/   alert rules\n  \
-             grafana/      dashboards, data source and alert rules\n\
-             docs/install.md describes the rest.\n"
+             grafana/      dashboards, data source and alert rules\n  \
+             docs/         the manual, whose install.md describes the rest\n"
         ))?;
         Ok(ExitCode::SUCCESS)
     }
 
     fn write(&self) -> anyhow::Result<()> {
-        let files = FILES.iter();
-        let files: Vec<_> = files
-            .map(|(name, text)| (self.folder.join(name), self.adapt(name, text)))
-            .collect();
+        let deploy = FILES.iter().map(|(name, text)| {
+            let content = self.adapt(name, text).into_owned().into_bytes();
+            (self.folder.join(name), content)
+        });
+        let docs = self.folder.join("docs");
+        let manual = MANUAL
+            .iter()
+            .map(|(name, content)| (docs.join(name), relink(content)));
+        let files: Vec<_> = deploy.chain(manual).collect();
         if !self.force {
             let mut changed = Vec::new();
-            for (path, text) in &files {
-                if differs(path, text).with_context(|| format!("reading {}", path.display()))? {
+            for (path, content) in &files {
+                if differs(path, content).with_context(|| format!("reading {}", path.display()))? {
                     changed.push(path.display().to_string());
                 }
             }
@@ -79,11 +89,10 @@ impl ExtractArgs {
                 );
             }
         }
-        for (path, text) in &files {
+        for (path, content) in &files {
             let folder = path.parent().unwrap_or(&self.folder);
             fs::create_dir_all(folder).with_context(|| format!("creating {}", folder.display()))?;
-            fs::write(path, text.as_bytes())
-                .with_context(|| format!("writing {}", path.display()))?;
+            fs::write(path, content).with_context(|| format!("writing {}", path.display()))?;
         }
         Ok(())
     }
@@ -114,10 +123,18 @@ impl ExtractArgs {
     }
 }
 
-/// Returns whether a file exists with another text.
-fn differs(path: &Path, text: &str) -> io::Result<bool> {
+/// Adapts a document's links to `deploy/`, which is the parent folder of the extracted manual.
+fn relink(content: &[u8]) -> Vec<u8> {
+    match str::from_utf8(content) {
+        Ok(text) => text.replace("../deploy", "..").into_bytes(),
+        Err(_) => content.to_vec(),
+    }
+}
+
+/// Returns whether a file exists with other content.
+fn differs(path: &Path, content: &[u8]) -> io::Result<bool> {
     match fs::read(path) {
-        Ok(found) => Ok(found != text.as_bytes()),
+        Ok(found) => Ok(found != content),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
         Err(error) => Err(error),
     }
@@ -155,12 +172,28 @@ mod tests {
         let diff = std::process::Command::new("diff")
             .args(["--recursive", "--exclude=debian", "--exclude=copyright"])
             .args(["--exclude=compose*.yaml", "--exclude=Chart.yaml"])
+            .arg("--exclude=docs")
             .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy"))
             .arg(folder.path())
             .output()
             .unwrap();
         let differences = String::from_utf8_lossy(&diff.stdout);
         assert!(diff.status.success(), "see build.rs: {differences}");
+    }
+
+    #[test]
+    fn links_of_the_extracted_manual_lead_to_extracted_files() {
+        let folder = tempfile::tempdir().unwrap();
+        extract(folder.path(), PROGRAM, false).unwrap();
+        for name in ["guides/prometheus.md", "operating.md", "api.md"] {
+            let document = folder.path().join("docs").join(name);
+            let text = fs::read_to_string(&document).unwrap();
+            for rest in text.split("](").skip(1) {
+                let link = rest.split([')', '#']).next().unwrap();
+                let exists = document.with_file_name(link).exists();
+                assert!(exists || link.contains("://"), "{name}: {link}");
+            }
+        }
     }
 
     #[test]

@@ -100,8 +100,10 @@ impl Tree {
         if product == Product::Full {
             tree.copy(root, &MONITOR_FILES)?;
             let shared = tree.folder.join("usr/share/heartprobe");
-            process::answer(Command::new(generator).arg("extract").arg(shared))
+            process::answer(Command::new(generator).arg("extract").arg(&shared))
                 .context("`heartprobe extract` fails")?;
+            // The manual is in `usr/share/doc` already.
+            fs::remove_dir_all(shared.join("docs"))?;
             // Rule files of earlier releases link to the runbooks there.
             symlink("docs/runbooks.md", tree.document("runbooks.md")?)?;
         }
