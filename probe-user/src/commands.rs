@@ -43,14 +43,15 @@ use heartprobe_agent::{
 };
 use heartprobe_os::log;
 
-/// A heartbeat prober: pings a fleet, times each reply with eBPF, and shows which hosts are up,
-/// overloaded, critical, dead or zombies.
+/// A heartbeat prober: sends signed pings to a fleet, times each reply with eBPF, and turns missed
+/// beats into verdicts, which Prometheus and Grafana show and alert on.
 #[derive(Debug, Parser)]
 #[command(
     name = "heartprobe",
     version,
     max_term_width = 100,
     arg_required_else_help = true,
+    after_help = help::MANUAL,
     help_template = help::template::<HeartprobeCommand>()
 )]
 struct Cli {

@@ -15,6 +15,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
             "check-config",
             "beat-urls",
             "extract",
+            "generate",
         ],
     ),
     (
@@ -42,6 +43,10 @@ const GROUPS: [(&str, &[&str]); 6] = [
     ),
 ];
 
+/// The end of the help and of the main man page.
+pub const MANUAL: &str = "The manual, which help and messages cite as docs/NAME.md, is installed \
+    in /usr/share/doc/heartprobe. Without a package, `heartprobe extract FOLDER` writes it.";
+
 /// Returns clap's help template for a program with these commands.
 pub fn template<Commands: Subcommand>() -> String {
     let program = Commands::augment_subcommands(Command::new("heartprobe"));
@@ -58,7 +63,7 @@ pub fn template<Commands: Subcommand>() -> String {
             }
         }
         writeln!(f, "\n{header}Options:{header:#}\n{{options}}\n")?;
-        writeln!(f, "`heartprobe help COMMAND` describes a command.")
+        f.write_str("`heartprobe help COMMAND` describes a command.{after-help}")
     });
     template.to_string()
 }
