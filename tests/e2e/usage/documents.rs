@@ -7,6 +7,10 @@ use std::{
 };
 
 use heartprobe_tests::daemon::{folder, heartprobe};
+use probe_common::{
+    siphash::{Key, identity},
+    wire::Message,
+};
 
 use crate::hosts::agent_program::heartprobe_agent;
 
@@ -227,6 +231,34 @@ fn functions_named_in_pages_exist() {
         }
     }
     assert!(count > 20, "{count}");
+}
+
+/// Installed alert rules, units and messages name these paths.
+#[test]
+fn documents_that_releases_name_keep_their_paths() {
+    let names = "actions agent alerting archive configuration getting-started incidents install \
+        jobs kubernetes operating routine runbooks security sizing verdicts wire";
+    for name in names.split(' ') {
+        assert!(root().join(format!("docs/{name}.md")).exists(), "{name}");
+    }
+    let security = fs::read_to_string(root().join("docs/security.md")).unwrap();
+    assert!(anchors(&security).contains("the-web-server"));
+}
+
+/// The heartbeat's hashes in the document were computed with `openssl mac`.
+#[test]
+fn test_vectors_of_the_wire_format_hold() {
+    let document = fs::read_to_string(root().join("docs/wire.md")).unwrap();
+    let document: String = document.split_whitespace().collect();
+    let key = Key::from_bytes(0x0001_0203_0405_0607_0809_0a0b_0c0d_0e0f_u128.to_be_bytes());
+    let ping = Message::ping(7, 42, 0xdead_beef, 1_234_567_890_123_456_789);
+    let [host, service] = ["db-1", "postgres"].map(identity);
+    let beat = Message::beat(host, service, 1, 0xdead_beef, 1_000_000_000).with_ack(true);
+    for message in [ping, beat] {
+        let bytes = message.encode(&key).to_bytes();
+        let digits = bytes.map(|byte| format!("{byte:02x}")).concat();
+        assert!(document.contains(&digits), "{digits}");
+    }
 }
 
 /// Returns the first and the last cell of each row in a page's tables of failures.
