@@ -88,10 +88,7 @@ impl Samples {
         self.rtts.sort_unstable();
         let (rtts, pings) = (&self.rtts, self.answered + self.lost);
         let summary = Summary {
-            rtts: (!rtts.is_empty()).then(|| {
-                PERCENTILES
-                    .map(|percentile| rtts[rtts.len() * usize::from(percentile) / 100].nanos())
-            }),
+            rtts: (!rtts.is_empty()).then(|| PERCENTILES.map(|percent| percentile(rtts, percent))),
             loss: (pings > 0).then(|| self.lost as f64 / pings as f64),
             observed: sampled * (up + down) / all,
             down: down / (up + down).max(1.0),
@@ -105,6 +102,14 @@ impl Samples {
         };
         Some(summary)
     }
+}
+
+/// Returns a percentile of sorted times, ns. Between two ranks it is their mean: the upper of the
+/// two would make a host's median that of 54 % of its pings.
+fn percentile(rtts: &[PackedRtt], percent: u8) -> u32 {
+    let rank = rtts.len() * usize::from(percent);
+    let [lower, upper] = [rank - 1, rank].map(|rank| rtts[rank / 100].nanos());
+    lower.midpoint(upper)
 }
 
 #[test]

@@ -3,8 +3,10 @@
 /// The percentiles of round-trip times that are kept.
 pub const PERCENTILES: [u8; 5] = [5, 25, 50, 75, 95];
 
-/// The fraction of all pings that is nearest to each of them.
-const MASSES: [f64; 5] = [0.15, 0.225, 0.25, 0.225, 0.15];
+/// The fraction of all pings that each percentile stands for when steps are merged. Each lies in the
+/// middle of its fraction, or every merge would move it. The outer ones also suit a host's minute,
+/// where they are the extremes of twelve samples.
+const MASSES: [f64; 5] = [0.1, 0.3, 0.2, 0.3, 0.1];
 
 /// The size of a record, bytes.
 pub(crate) const RECORD: usize = 12;
@@ -21,7 +23,8 @@ const RTT_STEPS: f64 = 46.0;
 /// One step of one series. Fractions are of 1.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Summary {
-    /// The [`PERCENTILES`] of the round-trip times, ns; `None`: there was no reply.
+    /// The [`PERCENTILES`] of the round-trip times, ns; `None`: there was no reply. They end at
+    /// 4.29 s, which stands for all longer times.
     pub rtts: Option<[u32; 5]>,
     /// The fraction of pings that live hosts lost; `None`: there was no reply.
     pub loss: Option<f64>,
@@ -52,13 +55,18 @@ impl Summary {
             .collect();
         rtts.sort_unstable_by_key(|(rtt, _)| *rtt);
         let all: f64 = rtts.iter().map(|(_, weight)| weight).sum();
-        let percentile = |last: u32, percentile: u8| {
-            let mut left = all * f64::from(percentile) / 100.0;
+        let ranked = |last: u32, percent: f64| {
+            let mut left = all * percent / 100.0;
             let found = rtts.iter().find(|(_, weight)| {
                 left -= weight;
                 left <= 0.0
             });
             found.map_or(last, |(rtt, _)| *rtt)
+        };
+        // With an even number of parts, a percentile often lies exactly between two times.
+        let percentile = |last, percent: u8| {
+            let [lower, upper] = [-1e-6, 1e-6].map(|side| ranked(last, f64::from(percent) + side));
+            lower.midpoint(upper)
         };
         let with_loss = sum(&|part| part.loss.map_or(0.0, |_| pings(part)));
         let observed = sum(&|part| part.observed);

@@ -121,6 +121,64 @@ fn samples_of_many_hosts_keep_their_percentiles() {
     assert_eq!(samples.take(1.0), None);
 }
 
+/// Returns a time of a link with a median of 22 ms, a p95 of 61 ms and a p99 of 265 ms, ns.
+fn heavy_tail(ping: u64) -> u32 {
+    let uniform = (probe_common::siphash::identity(&ping.to_string()) % 100_000 + 1) as f64 / 1e5;
+    (1e6 * (19.0 + 1.45 * uniform.powf(-1.115))) as u32
+}
+
+#[test]
+fn merged_steps_keep_the_percentiles_of_a_heavy_tail() {
+    const MINUTES: u64 = 720;
+    let folder = tempfile::tempdir().unwrap();
+    let pings = |hosts: u64, minute: u64, minutes: u64| {
+        (12 * hosts * minute..12 * hosts * (minute + minutes)).map(heavy_tail)
+    };
+    let mut store = Store::new(folder.path().into(), u64::MAX);
+    record(&mut store, 0..MINUTES, |minute| {
+        let summary = |hosts| {
+            let mut samples = Samples::default();
+            for rtt in pings(hosts, minute, 1) {
+                samples.add(HostState::Up, Some(rtt), [1, 0]);
+            }
+            (hosts, samples.take(1.0).unwrap())
+        };
+        vec![summary(1), summary(20)]
+    });
+    for (hosts, tier) in [1, 20]
+        .into_iter()
+        .flat_map(|hosts| [1, 2, 3].map(|tier| (hosts, tier)))
+    {
+        // Five percentiles of each minute do not determine the median of 180 pings any better.
+        let max_error = if (hosts, tier) == (1, 1) { 0.03 } else { 0.02 };
+        let mut ratios = Vec::new();
+        for point in points(folder.path(), hosts, tier) {
+            let mut truth: Vec<_> =
+                pings(hosts, (point.time - START) / 60, TIERS[tier].step / 60).collect();
+            truth.sort_unstable();
+            let percentile = |percent| f64::from(truth[truth.len() * percent / 100]);
+            let [_, _, median, _, p95] = point.summary.rtts.unwrap().map(f64::from);
+            let place = format!("{hosts} hosts, tier {tier}: {point:?}");
+            assert!(
+                (median / percentile(50) - 1.0).abs() < max_error,
+                "{} {place}",
+                percentile(50)
+            );
+            assert!(
+                (percentile(90)..percentile(97)).contains(&p95),
+                "{} {place}",
+                percentile(95)
+            );
+            ratios.push(p95 / percentile(95));
+        }
+        let mean = ratios.iter().sum::<f64>() / ratios.len() as f64;
+        assert!(
+            (0.85..1.15).contains(&mean),
+            "{hosts} hosts, tier {tier}: {mean}"
+        );
+    }
+}
+
 #[test]
 fn coarse_steps_are_complete_although_the_writer_is_killed_each_minute() {
     let folder = tempfile::tempdir().unwrap();
