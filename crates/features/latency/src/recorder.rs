@@ -1,6 +1,7 @@
 //! Records the history of delay and loss, on a thread of its own. It samples what the probers keep anyway, so neither it nor its disk
 //! can delay a ping.
 
+mod downtime;
 mod sampler;
 
 use std::{
@@ -76,11 +77,13 @@ impl Recording {
                 return self.write(minute);
             }
             // A sample stands for the period before it.
-            let time = clock::realtime() / 1_000_000_000 - period / 2;
+            let now = clock::realtime();
+            let due = clock::monotonic().saturating_sub(now % nanos);
+            let time = (now - now % nanos) / 1_000_000_000 - period / 2;
             if minute.0 != TIERS[0].floor(time) {
                 self.write(std::mem::replace(&mut minute, (TIERS[0].floor(time), 0)));
             }
-            self.sampler.sample(&self.live);
+            self.sampler.sample(&self.live, due.0 / 1_000_000);
             minute.1 += period;
             if minute.0 != TIERS[0].floor(time + period) {
                 self.write(std::mem::take(&mut minute));

@@ -48,6 +48,8 @@ pub struct Samples {
     lost: u64,
     /// By [`HostState`].
     states: [u32; 4],
+    /// How much longer hosts were down than `states` say, in samples.
+    correction: f64,
 }
 
 impl Samples {
@@ -81,6 +83,12 @@ impl Samples {
         }
     }
 
+    /// Moves the time of so many samples from up to down, or back if negative. Downtime that the
+    /// step has no room for began in an earlier step, which is written, so it goes to a later one.
+    pub(crate) fn correct_downtime(&mut self, samples: f64) {
+        self.correction += samples;
+    }
+
     /// Returns the summary and starts again; `None` without samples. The monitor ran for the fraction `sampled` of the step.
     pub fn take(&mut self, sampled: f64) -> Option<Summary> {
         let [up, down, maintenance, unknown] = self.states.map(f64::from);
@@ -91,13 +99,14 @@ impl Samples {
             rtts: (!rtts.is_empty()).then(|| PERCENTILES.map(|percent| percentile(rtts, percent))),
             loss: (pings > 0).then(|| self.lost as f64 / pings as f64),
             observed: sampled * (up + down) / all,
-            down: down / (up + down).max(1.0),
+            down: (down + self.correction).clamp(0.0, up + down) / (up + down).max(1.0),
             is_maintenance: 2.0 * maintenance >= all,
         };
         let mut rtts = std::mem::take(&mut self.rtts);
         rtts.clear();
         *self = Self {
             rtts,
+            correction: (self.correction - up).max(0.0),
             ..Self::default()
         };
         Some(summary)

@@ -12,10 +12,10 @@ use std::{
 };
 
 use heartprobe_fleet::{Fleet, Target};
-use heartprobe_live::{snapshot::Live, verdicts::Verdict};
-use heartprobe_verdicts::{cause::Cause, verdict::State};
+use heartprobe_live::snapshot::Live;
 use probe_common::index::TargetIndex;
 
+use super::downtime::{self, Change, OutageClock};
 use crate::{
     HostState, Samples, Summary,
     board::{LatencyBoard, Series},
@@ -49,6 +49,10 @@ pub(super) struct Sampler {
     fleet: Arc<Fleet>,
     topology: Vec<String>,
     cursors: Vec<Cursor>,
+    /// Apart from the cursors, where padding would double their size.
+    clocks: Vec<OutageClock>,
+    /// When the last sample was due, ms of the monotonic clock.
+    last_due: Option<u64>,
     /// The series of single hosts. A large fleet has few.
     host_series: BTreeMap<TargetIndex, u32>,
     series: Vec<Collected>,
@@ -70,22 +74,6 @@ fn zone_key(fleet: &Fleet, target: &Target, topology: &[String]) -> u64 {
     hasher.finish()
 }
 
-fn host_state(verdict: Verdict) -> HostState {
-    match verdict.state() {
-        State::Up | State::Overloaded | State::Critical => HostState::Up,
-        State::Dead | State::Zombie => HostState::Down,
-        State::Unknown
-            if matches!(
-                verdict.bare_cause(),
-                Cause::Behind(_) | Cause::MassFailure(_)
-            ) =>
-        {
-            HostState::Down
-        }
-        State::Pending | State::Unknown => HostState::Unknown,
-    }
-}
-
 impl Sampler {
     pub fn new(board: Arc<LatencyBoard>, most_hosts: usize) -> Self {
         Self {
@@ -95,8 +83,8 @@ impl Sampler {
         }
     }
 
-    /// Takes one sample of each host.
-    pub fn sample(&mut self, live: &Live) {
+    /// Takes one sample of each host. It was `due` at this time, ms of the monotonic clock.
+    pub fn sample(&mut self, live: &Live, due: u64) {
         let (snapshot, settings) = (live.snapshot(), live.incidents.settings.load_full());
         if !Arc::ptr_eq(&self.fleet, &snapshot.fleet) || self.topology != settings.topology {
             let changed = snapshot.fleet.changes_since(&self.fleet);
@@ -106,11 +94,16 @@ impl Sampler {
             let had_room = self.board.has_room.swap(has_room, Relaxed);
             self.cursors
                 .resize(self.fleet.targets.len(), Cursor::default());
+            self.clocks
+                .resize(self.cursors.len(), OutageClock::default());
             if had_room || has_room || changed.and_then(|hosts| self.join_series(&hosts)).is_none()
             {
                 self.assign_series();
             }
         }
+        let start = self.last_due.replace(due).unwrap_or(due);
+        let period = start..due.max(start + 1);
+        let changes = downtime::changes_since(live, &snapshot.fleet, period.start);
         let rows = live.observed.table.rows();
         for (host, _) in snapshot.fleet.iter() {
             let cursor = &mut self.cursors[host.get()];
@@ -122,14 +115,25 @@ impl Sampler {
             let pings = if is_same_host { pings } else { [0; 2] };
             let rtt = (seq != 0 && seq != cursor.seq).then_some(rtt);
             (cursor.seq, cursor.tally) = (seq, tally);
-            let state = if snapshot.maintenance.contains_key(&host) {
-                HostState::Maintenance
+            let (latest, clock) = (
+                Change::from(snapshot.verdict(host)),
+                &mut self.clocks[host.get()],
+            );
+            let (state, correction) = if snapshot.maintenance.contains_key(&host) {
+                *clock = OutageClock::default();
+                (HostState::Maintenance, 0.0)
             } else {
-                host_state(snapshot.verdict(host))
+                clock.sample(
+                    &period,
+                    changes.get(&host).map_or(&[], Vec::as_slice),
+                    latest,
+                )
             };
             let own = self.host_series.get(&host);
             for &series in self.scopes[cursor.scopes as usize].iter().chain(own) {
-                self.series[series as usize].samples.add(state, rtt, pings);
+                let samples = &mut self.series[series as usize].samples;
+                samples.add(state, rtt, pings);
+                samples.correct_downtime(correction);
             }
         }
     }
