@@ -9,7 +9,7 @@ use heartprobe_tests::{
     http,
     net::{Net, WIRE},
     peer::Host,
-    process::Process,
+    process::{Process, eventually},
     require_root,
 };
 
@@ -172,4 +172,42 @@ fn name_that_dns_refuses_is_resolved_by_the_c_library() {
         .env("RES_OPTIONS", "ndots:2");
     let daemon = Daemon::run_by(program, &net.monitor, &fleet(&["pi.local", "nas"]));
     daemon.until_targets(2, "up", NOTICED);
+}
+
+#[test]
+fn partial_answer_of_the_c_library_moves_no_host() {
+    const NAMES: [&str; 2] = ["files.office.local", "nas.test"];
+    require_root!("unshare", "dnsmasq");
+    let net = Net::new();
+    let _host = Host::start(&net.fleet, HOST);
+    let etc = Dns::start(&net.monitor);
+    etc.write("resolv.conf", "nameserver 127.0.0.2\nsearch lan\n");
+    // Only the C library searches example.org. The monitor's own queries fail for the first
+    // name, and find nothing for the second.
+    let serve = |addresses: &str| {
+        let records = NAMES.map(|name| format!("--host-record={name}.example.org,{addresses}"));
+        let server = Process::start(
+            &net.monitor,
+            dnsmasq()
+                .args(["--local=/lan/test/", "--log-facility=-"])
+                .args(records),
+        );
+        assert!(eventually(NOTICED, || server.stderr().contains("started")));
+        server
+    };
+    let server = serve(&format!("{HOST},2001:db8:2::1"));
+    let mut program = etc.heartprobe();
+    program
+        .env("LOCALDOMAIN", "example.org")
+        .env("RES_OPTIONS", "ndots:3");
+    let daemon = Daemon::run_by(program, &net.monitor, &fleet(&NAMES));
+    daemon.until_targets(2, "up", NOTICED);
+
+    drop(server);
+    let _server = serve("2001:db8:2::1");
+    // A changed file makes all names due.
+    etc.write("hosts", "");
+    daemon.until_logged_times("2 of 2 names not resolved", 1, 2 * NOTICED);
+    assert_eq!(daemon.lines_with("is now at"), [""; 0]);
+    daemon.holds(NAMES[0], State::Up, 4);
 }

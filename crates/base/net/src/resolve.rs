@@ -27,8 +27,15 @@ pub struct ResolvedName {
     pub addresses: Vec<IpAddr>,
     /// For how long they are valid.
     pub ttl: Duration,
-    /// Set if a query went unanswered, so that the name may have preferable addresses that are missing here.
+    /// Set if a query may have failed, so that preferable addresses may be missing.
     pub doubt: Option<Unresolved>,
+}
+
+impl ResolvedName {
+    /// Returns whether IPv4 addresses may be missing only because their query failed.
+    pub fn may_lack_ipv4(&self) -> bool {
+        self.doubt.is_some() && !self.addresses.iter().any(IpAddr::is_ipv4)
+    }
 }
 
 /// Why a name has no address.

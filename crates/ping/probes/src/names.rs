@@ -95,7 +95,9 @@ impl RedirectNames {
             };
             let was_silent = std::mem::take(&mut entry.is_silent);
             (entry.is_asked, entry.valid_until) = (false, now + SHORTEST_TTL);
+            let has_ipv4 = entry.addresses.iter().flatten().any(IpAddr::is_ipv4);
             match result {
+                Ok(found) if has_ipv4 && found.may_lack_ipv4() => entry.is_silent = true,
                 Ok(found) => {
                     entry.valid_until = now + found.ttl.clamp(SHORTEST_TTL, LONGEST_TTL);
                     entry.addresses = Some(found.addresses);

@@ -185,20 +185,24 @@ impl Names {
         };
         let (before, other_before) = (known.address, known.other);
         let had_failed = known.failure.take();
-        // A partial answer never moves a host. An address from a partial answer is replaced as soon as a complete answer arrives.
-        let certain = before.filter(|_| known.is_certain);
+        // A partial answer never moves a host. But some names, as in mDNS, get only doubtful
+        // answers. Such a name follows them, except from IPv4 to IPv6.
+        let ipv4 = before.filter(IpAddr::is_ipv4);
+        let loses_ipv4 = ipv4.is_some() && answer.as_ref().is_ok_and(ResolvedName::may_lack_ipv4);
         let answer = match answer {
             Ok(ResolvedName {
                 doubt: Some(reason),
                 ..
-            }) if certain.is_some() => Err(reason),
+            }) if known.is_certain || loses_ipv4 => Err(reason),
             answer => answer,
         };
         known.earliest = answer.is_ok().then(|| now + MIN_TTL.max(known.interval));
         let pause = match answer {
             Ok(found) => {
                 (known.failures, known.vanished) = (0, None);
-                known.address = choose(certain, &found.addresses);
+                // An IPv6 address from a partial answer yields to the first A record.
+                let yields = !known.is_certain && found.addresses.iter().any(IpAddr::is_ipv4);
+                known.address = choose(if yields { ipv4 } else { before }, &found.addresses);
                 let is_other = |ip: &IpAddr| {
                     known
                         .address

@@ -102,7 +102,7 @@ impl System {
         // Other name services may know the name: the machine's own name, mDNS, LDAP.
         let doubt = match &failure {
             Unresolved::NoSuchName | Unresolved::NoAddress => None,
-            Unresolved::NoAnswer(_) if is_mdns_name(name) => None,
+            Unresolved::NoAnswer(_) if is_mdns_name(name) => Some(failure.clone()),
             // The C library asks DNS too, so an outage of DNS would take a thread for each name.
             Unresolved::NoAnswer(why) if is_refusal(why) && asked_at.elapsed() < TIMEOUT => {
                 Some(failure.clone())
@@ -110,6 +110,11 @@ impl System {
             _ => return Err(failure),
         };
         let found = threads::look_up(name, 0).await.map_err(|_| failure)?;
+        // The C library does not report that one of its two queries has failed.
+        let doubt = doubt.or_else(|| {
+            let why = "the system's resolver returned no IPv4 address";
+            (!found.iter().any(SocketAddr::is_ipv4)).then(|| Unresolved::NoAnswer(why.into()))
+        });
         usable(found.iter().map(SocketAddr::ip).collect(), NO_TTL, doubt)
     }
 

@@ -108,6 +108,33 @@ fn half_an_answer_moves_no_host() {
 }
 
 #[test]
+fn name_with_only_doubtful_answers_moves_but_never_from_ipv4_to_ipv6() {
+    let mut names = names(&["pi.local"], Instant::now());
+    let [a, b, c, d] = ["192.0.2.1", "192.0.2.2", "2001:db8::1", "2001:db8::2"];
+    for (answer, probed) in [
+        (&[c][..], c),
+        (&[d, c], c),
+        (&[d], d),
+        (&[d, a], a),
+        (&[d], a),
+        (&[b, a], a),
+        (&[b], b),
+    ] {
+        let doubtful = ResolvedName {
+            addresses: ips(answer),
+            ttl: MINUTE,
+            doubt: Some(Unresolved::NoAnswer("refused".into())),
+        };
+        look_up(&mut names, Ok(doubtful));
+        assert_eq!(
+            names.addresses().get("pi.local"),
+            probed.parse().ok(),
+            "{answer:?}"
+        );
+    }
+}
+
+#[test]
 fn names_resolved_together_are_not_due_together() {
     let all: Vec<String> = (0..1000).map(|n| format!("host-{n}.example")).collect();
     let now = Instant::now();
