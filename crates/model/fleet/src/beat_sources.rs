@@ -4,12 +4,12 @@ use std::{net::IpAddr, sync::Arc};
 
 use heartprobe_values::egress::AddressSets;
 
-use super::{BeatsFrom, Claim, Fleet, Service, Target};
+use super::{Claim, Fleet, Service, Target};
 
 /// What decides whether a beat is a service's own, besides the probed address of its host.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BeatSources {
-    /// All addresses of the host's DNS name, if it has several and the source matters.
+    /// All addresses of the host's DNS name, if it has several.
     pub addresses: Option<Arc<[IpAddr]>>,
     /// Set if another host has the same name: the service's claim, and the key of its target.
     pub namesake: Option<(Claim, u64)>,
@@ -46,9 +46,8 @@ impl Fleet {
         let namesake = self
             .shared_names()
             .claim(service.identity, || self.key_of(host));
-        let matters = namesake.is_some() || self.class_of(host).beats_from == BeatsFrom::Target;
         BeatSources {
-            addresses: matters.then(|| self.address_set(host).cloned()).flatten(),
+            addresses: self.address_set(host).cloned(),
             namesake,
         }
     }

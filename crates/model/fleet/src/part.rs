@@ -137,8 +137,10 @@ impl Fleet {
         let mut elsewhere = Vec::new();
         for (_, target) in others {
             elsewhere.push(identity(&target.host()));
-            let address = target.address.map(|at| identity(&at.ip().to_string()));
-            elsewhere.extend(address);
+            elsewhere.extend(
+                self.addresses_of(target)
+                    .map(|ip| identity(&ip.to_string())),
+            );
         }
         elsewhere.sort_unstable();
         elsewhere.dedup();

@@ -259,6 +259,7 @@ pub(super) struct HostLookup {
 impl HostLookup {
     pub(super) fn of(fleet: &Fleet) -> Self {
         let (mut names, mut addresses) = (HashMap::new(), HashMap::new());
+        let mut by_dns = HashMap::new();
         // If a host has several targets, the choice does not depend on their numbers.
         let rank = |index: TargetIndex| {
             let target = fleet.target(index)?;
@@ -285,6 +286,20 @@ impl HostLookup {
                     .and_modify(|known| choose(known, index))
                     .or_insert(index);
             }
+            for &ip in fleet
+                .address_set(target)
+                .into_iter()
+                .flat_map(|set| set.iter())
+            {
+                by_dns
+                    .entry(ip)
+                    .and_modify(|known| choose(known, index))
+                    .or_insert(index);
+            }
+        }
+        // A host that is probed at an address comes before a name that merely has it.
+        for (ip, index) in by_dns {
+            addresses.entry(ip).or_insert(index);
         }
         let mut located = HashMap::new();
         for (index, target) in fleet

@@ -4,7 +4,7 @@ use std::{thread, time::Duration};
 
 use heartprobe_tests::{
     cluster::{Cluster, configure, folder_with_key, until_heard},
-    daemon::{Daemon, State},
+    daemon::{Daemon, State, reflect},
     dns::Dns,
     net::Net,
     require_root,
@@ -102,4 +102,32 @@ fn every_address_of_a_name_counts() {
     assert_ne!(scrape.service_state(HOST, "cron"), Some(State::Up));
     dns.write("hosts", &format!("{records}198.19.0.2 {HOST}\n"));
     daemon.until_service(HOST, "cron", State::Up, WITHIN);
+}
+
+#[test]
+fn host_with_a_short_name_is_found_by_its_other_address_family() {
+    require_root!("unshare");
+    let net = Net::new();
+    let _reflector = reflect(&net.fleet);
+    let dns = Dns::start(&net.monitor);
+    dns.write(
+        "hosts",
+        &format!("198.19.0.1 {HOST}\n2001:db8:1::1 {HOST}\n"),
+    );
+    let config = format!(
+        "services: {{auto: true}}\ngroups: [{{name: db, services: [agent], targets: [{HOST}]}}]"
+    );
+    let daemon = Daemon::run_by(dns.heartprobe(), &net.monitor, &config);
+    daemon.until_targets(1, "up", WITHIN);
+    let start = |name| {
+        Service::of("db", name)
+            .from("2001:db8:1::1")
+            .start(&net.fleet)
+    };
+    let _agent = start("agent");
+    daemon.until_service(HOST, "agent", State::Up, WITHIN);
+    let _unlisted = start("cron");
+    daemon.until("the same host has the adopted service", WITHIN, |scrape| {
+        scrape.sum("heartprobe_services", &[("group", "db"), ("state", "up")]) == 2
+    });
 }
