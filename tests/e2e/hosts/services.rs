@@ -21,6 +21,8 @@ use heartprobe_tests::{
 use probe_common::siphash::Key;
 use rustix::process::Signal;
 
+use crate::paging::incidents::until_open;
+
 const HOST: &str = "198.19.0.1";
 
 /// Some beats of a service, and longer than a host that dies takes to be dead.
@@ -580,4 +582,31 @@ fn previous_key_is_accepted() {
         assert_eq!(service.wrong_answers(), 0);
     }
     assert_eq!(daemon.scrape().beats("forged"), 0);
+}
+
+#[test]
+fn session_that_ends_after_a_missed_ping_waits_for_the_verdict_of_the_pings() {
+    const WITHIN: Duration = Duration::from_secs(40);
+    require_root!();
+    let net = Net::new();
+    net.reject_pings(true);
+    // As with a long timeout, the session ends between the first miss and `critical`.
+    let config = format!(
+        "defaults: {{interval: 1s, timeout: 900ms, late_after: 900ms, critical_after: 12, \
+         dead_after: 20, session_timeout: 10s}}\n\
+         groups: [{{name: test, services: [agent], targets: [{HOST}]}}]"
+    );
+    let host = Host::start(&net.fleet, HOST);
+    let daemon = Daemon::run(&net.monitor, &config);
+    let agent = Service::of(HOST, "agent").with_acks().start(&net.fleet);
+    daemon.until_service(HOST, "agent", State::Up, WITHIN);
+    agent.stop();
+    let pongs = daemon.scrape().pongs(HOST).unwrap_or(0);
+    daemon.until("a reply follows the last heartbeat", WITHIN, |scrape| {
+        scrape.pongs(HOST) > Some(pongs + 1)
+    });
+    drop(host);
+    let scrape = daemon.until_targets(1, "critical", WITHIN);
+    assert_eq!(scrape.changes_to("zombie"), 0, "{}", daemon.log());
+    until_open(&daemon, &[&format!("zombie target=test/{HOST}")]);
 }

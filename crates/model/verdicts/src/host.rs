@@ -30,7 +30,7 @@ pub struct ServiceSummary {
     pub unknown: bool,
     /// The beats report that the host is overloaded. Only for hosts that are not pinged.
     pub loaded: bool,
-    /// The host answered a ping that was sent after the last beat of an ended service.
+    /// The host answered its latest ping, which was sent after the last beat of an ended service.
     pub outlived: bool,
     /// A beat of a live service arrived after the first missed ping was sent.
     pub arrive: bool,

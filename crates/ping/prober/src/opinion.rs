@@ -212,7 +212,8 @@ impl Prober {
                         .has_failed(service, sessions.row(rows, service));
                     // A service without any beat may have died with its host before it was configured.
                     let since = known.map_or(at, |known| known.begun.max(at));
-                    summary.services.outlived |= has_failed || host.answered > since;
+                    // After a missed ping, the host or its reflector may have died with the service.
+                    summary.services.outlived |= has_failed || answers && host.answered > since;
                     summary.silent = Some(service);
                     if has_failed {
                         summary.failed = Some(service);
