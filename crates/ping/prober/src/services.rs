@@ -290,6 +290,7 @@ impl Services {
         let at = Moment(newest.at);
         let checked = std::mem::replace(&mut known.checked, at);
         known.settle(newest, now);
+        known.follow_sender_time(row);
         sessions.set_lost(service, known.lost(row));
         if let Some(duplicate) = known
             .duplicate

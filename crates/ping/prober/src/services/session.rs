@@ -1,6 +1,6 @@
 //! The session of one service: its policy, its sender, and its lost beats.
 
-use std::{net::IpAddr, sync::Arc};
+use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use heartprobe_fleet::{BeatSources, BeatsFrom, Claim, Service};
 use heartprobe_rows::engine::Arrival;
@@ -14,10 +14,13 @@ use probe_common::{
     index::TargetIndex,
     row::{
         Row, WINDOW,
-        session::{NewestBeat, sender_time},
+        session::{NewestBeat, is_later, sender_time},
     },
     wire::Message,
 };
+
+/// How far the remembered time of a sender may lag behind its newest beat.
+const MAX_SENDER_LAG: Duration = Duration::from_hours(24);
 
 /// One service.
 pub(crate) struct ServiceSession {
@@ -208,6 +211,16 @@ impl ServiceSession {
         let senders = &mut Arc::make_mut(&mut self.memory).senders;
         senders.remember(row.boot(), row.newest_beat().time);
         senders
+    }
+
+    /// Keeps the remembered time of the sender recent, because times that are 417 days apart
+    /// compare in the wrong order. An update allocates, so most calls skip it.
+    pub(super) fn follow_sender_time(&mut self, row: &Row) {
+        let latest = self.memory.senders.latest(row.boot());
+        let limit = latest.wrapping_add(sender_time(nanos(MAX_SENDER_LAG)));
+        if latest != 0 && is_later(row.newest_beat().time, limit) {
+            self.senders(row);
+        }
     }
 
     /// Returns whether the sender of the newest beat is certainly still running at `now`: it has been beating for longer than one

@@ -262,3 +262,27 @@ fn bound_service_hears_only_its_host_and_the_monitors() {
     assert_eq!(world.receive(failure, 200), BeatFate::Ok);
     assert!(world.services.has_failed(service, world.row(2)));
 }
+
+#[test]
+fn sender_that_restarts_after_500_days_is_no_replay() {
+    const DAY: u64 = 86_400;
+    let mut world = BeatWorld::new();
+    let limits = service(0, NAMES[0]).policy.limits(0);
+    world.receive(beat(NAMES[0], 1, 1, 1), 0);
+    for day in 1..=500 {
+        let sent = beat(NAMES[0], 2, day, u64::from(day) * DAY);
+        assert_eq!(world.receive(sent, 0), BeatFate::Ok);
+        let (row, now) = (world.sessions.row(&world.rows, FIRST), Moment(sent.time));
+        world
+            .services
+            .watch(FIRST, row, State::Up, limits, &world.sessions, now);
+    }
+    assert_eq!(
+        world.receive(beat(NAMES[0], 3, 1, 501 * DAY), 0),
+        BeatFate::Ok
+    );
+    assert_eq!(
+        world.receive(beat(NAMES[0], 2, 500, 500 * DAY), 0),
+        BeatFate::Stale
+    );
+}
