@@ -16,6 +16,7 @@ pub fn all() -> Features {
         Box::<heartprobe_archive::Archive>::default(),
         Box::<heartprobe_latency::Latency>::default(),
         Box::<heartprobe_actions::Actions>::default(),
+        Box::<heartprobe_key_rotation::KeyRotation>::default(),
     ])
 }
 

@@ -9,6 +9,7 @@ mod guard;
 mod hearing;
 mod job_scripts;
 mod jobs;
+mod key_rotation;
 mod mesh;
 mod restarts;
 mod services;

@@ -2,6 +2,7 @@
 
 mod clusters;
 mod headlines;
+mod previous_key;
 
 use std::{collections::BTreeMap, env, fmt, process::ExitCode};
 
@@ -268,6 +269,7 @@ pub fn text(fleet: &FleetSummary, selected: &str, monitor: &str) -> String {
     };
     text += &table;
     text.extend(other_notes(fleet, monitor).map(|note| format!("{note}\n")));
+    text.extend(previous_key::line(fleet));
     let is_present = |state: &State| {
         let mut groups = fleet.groups.iter();
         groups.any(|group| group.without_maintenance(*state)[0] > 0)

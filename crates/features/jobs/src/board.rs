@@ -19,6 +19,7 @@ use std::{
 
 use arc_swap::ArcSwap;
 use heartprobe_fleet::Fleet;
+use heartprobe_rows::key_id::SharedKeyId;
 use probe_common::siphash::identity;
 
 pub use self::{
@@ -59,6 +60,8 @@ struct SharedRecord {
     /// The [`JobBoard::version`] of its last change.
     version: AtomicU64,
     incoming: ArcSwap<IncomingOutput>,
+    /// The key of its last report by UDP.
+    key: SharedKeyId,
 }
 
 #[derive(Clone, Debug)]

@@ -22,6 +22,7 @@ use heartprobe_os::{
     clock,
     supervisor::{self, Duty},
 };
+use heartprobe_rows::key_id::KeyId;
 use heartprobe_web::{Routes, page::View};
 use serde_json::{Map, Value, json};
 use tokio::{net::TcpListener, sync::watch, task::JoinSet};
@@ -197,6 +198,10 @@ impl Extension for Roster {
         let jobs = readings.iter().map(|reading| &reading.job);
         let selected = jobs.filter(|job| selector.matches(job, fleet));
         Some(selected.map(|job| format!("job {}", job.id())).collect())
+    }
+
+    fn users_of_key(&self, key: KeyId) -> Vec<String> {
+        self.board.users_of_key(key)
     }
 
     fn add_to_summary(&self, fields: &mut Map<String, Value>, is_whole_fleet: bool) {

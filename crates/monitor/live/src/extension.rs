@@ -10,6 +10,7 @@ use std::{
 use arc_swap::ArcSwap;
 use heartprobe_fleet::{Fleet, matchers::LabelMatchers};
 use heartprobe_incident_types::{Finding, FleetView, Headline, Incident, MeshFindings};
+use heartprobe_rows::key_id::KeyId;
 use serde_json::{Map, Value};
 
 use crate::{
@@ -51,6 +52,11 @@ pub trait Extension: Debug + Send + Sync {
     /// Names its own subjects that a maintenance window with this selector covers; `None` if the selector is not about them.
     fn select(&self, _selector: &LabelMatchers, _fleet: &Fleet) -> Option<Vec<String>> {
         None
+    }
+
+    /// Names its own subjects whose last report was signed with this key.
+    fn users_of_key(&self, _key: KeyId) -> Vec<String> {
+        Vec::new()
     }
 
     /// Returns what it knows of the paths between hosts, if it measures them.

@@ -21,6 +21,7 @@ use heartprobe_net::udp::{Inbox, Outbox, ReceivedDatagram, Socket, SocketOptions
 use heartprobe_os::{clock, log_limit::LogLimit};
 use heartprobe_rows::{
     engine::{Arrival, BeatHandler},
+    key_id::KeyId,
     received::ReceiveCounters,
 };
 use probe_common::{
@@ -122,14 +123,16 @@ impl BeatSockets {
                 let fate = match verified {
                     Err(fate) => fate,
                     Ok((packet, beat)) => {
+                        let signer = packet.signer(keys);
                         let arrival = Arrival {
                             source: datagram.source,
                             interface: datagram.interface,
                             at: datagram.received,
+                            key: signer.map(KeyId::of),
                         };
                         let (fate, answer) = on_beat(&beat, arrival);
                         if let Some(answer) = answer
-                            && let Some(key) = packet.signer(keys)
+                            && let Some(key) = signer
                         {
                             if answers.len() >= BATCH {
                                 socket.flush(answers);

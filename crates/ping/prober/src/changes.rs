@@ -1,8 +1,8 @@
 //! Changes of the fleet. Each turn makes a part of them, so that no ping waits for a million targets.
 
-use std::{collections::VecDeque, net::Ipv4Addr, sync::Arc};
+use std::{collections::VecDeque, sync::Arc};
 
-use heartprobe_fleet::{BeatsFrom, Class, Fleet, FleetChange, Identity, Probe};
+use heartprobe_fleet::{Class, Fleet, FleetChange, Identity, Probe};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::{cause::Cause, verdict::PingState};
 use probe_common::{
@@ -272,20 +272,14 @@ impl Prober {
             observed.table.rows(),
             &observed.sessions,
         );
-        if let Some((service, address, class)) = service
+        if let Some((service, _, class)) = service
             && let Some(known) = self.services.get_mut(index)
         {
             known.beats_from = self.fleet.classes[class.get()].beats_from;
-            // No host has the broadcast address.
-            let source = address.unwrap_or(Ipv4Addr::BROADCAST.into()).into();
             let sources = self.fleet.beat_sources(service);
-            // The kernel leaves the beats from all other addresses to the sockets.
-            let is_bound = known.beats_from == BeatsFrom::Target || sources.namesake.is_some();
-            let source = is_bound.then_some(source);
             self.services
                 .set_sources(index, sources, observed.table.rows(), &observed.sessions);
-            observed.table.clocks()[observed.sessions.row_index(index).get()]
-                .set_beat_source(source);
+            self.restrict_kernel(index);
         }
         let state = observed.sessions.state(index);
         // A service that is found by another identity starts again.

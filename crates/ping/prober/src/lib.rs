@@ -230,7 +230,7 @@ impl Prober {
         let (rows, classes) = (observed.table.rows(), self.classes.clone());
         let progress = engine.receive(&observed.table, &classes, &mut |beat, arrival| {
             if let Some(receiver) = observed.beat_receiver.get()
-                && let Some(answer) = receiver.receive_beat(beat)
+                && let Some(answer) = receiver.receive_beat(beat, arrival)
             {
                 return answer;
             }

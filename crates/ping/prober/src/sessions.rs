@@ -119,6 +119,7 @@ impl Prober {
         self.services
             .watch(service, row, before, limits, &observed.sessions, now);
         if is_new {
+            self.restrict_kernel(service);
             self.set_health(target, row.health(), row.boot());
         }
         if let Some(again) = again.or(recheck) {
@@ -153,6 +154,21 @@ impl Prober {
             });
         }
         self.conclude(target, observed.target_states.get(target), now);
+    }
+
+    /// Sets which beats of a service the kernel may count. It leaves the others to the sockets.
+    pub(super) fn restrict_kernel(&self, service: ServiceIndex) {
+        let sessions = &self.observed.sessions;
+        // Only the sockets note the key of a beat, and a sender may change it within a session.
+        let source = if sessions.uses_previous_key(service) {
+            Some(ServiceSession::NO_SOURCE)
+        } else {
+            self.services
+                .get(service)
+                .and_then(ServiceSession::required_source)
+        };
+        self.observed.table.clocks()[sessions.row_index(service).get()]
+            .set_beat_source(source.map(Into::into));
     }
 
     /// Returns how much longer a session lasts because the path from its host loses packets, ns. A sender that asks for acks needs

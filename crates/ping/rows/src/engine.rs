@@ -12,7 +12,9 @@ use probe_common::{
     witness::{WitnessRequest, WitnessResult},
 };
 
-use crate::{in_flight::Departure, outages::Port, rejections::RejectedPing, table::Table};
+use crate::{
+    in_flight::Departure, key_id::KeyId, outages::Port, rejections::RejectedPing, table::Table,
+};
 
 /// Pings per system call. In a larger batch the first ping would wait for the last, which inflates round-trip times where no eBPF
 /// program stamps them.
@@ -128,4 +130,6 @@ pub struct Arrival {
     pub interface: InterfaceIndex,
     /// When it arrived.
     pub at: Moment,
+    /// The key that signed it.
+    pub key: Option<KeyId>,
 }

@@ -7,6 +7,7 @@ pub mod engine;
 mod findings;
 pub mod histograms;
 pub mod in_flight;
+pub mod key_id;
 pub mod marks;
 pub mod neighbours;
 mod observed;

@@ -15,9 +15,9 @@ use probe_common::{
 };
 
 use crate::{
-    findings::ConnectionFindings, histograms::RttHistograms, neighbours::SharedNeighbours,
-    path_quality::PathQuality, paths::Paths, probers::ProberHealth, recent_pings::RecentPings,
-    sessions::Sessions, table::Table, targets::TargetStates,
+    engine::Arrival, findings::ConnectionFindings, histograms::RttHistograms,
+    neighbours::SharedNeighbours, path_quality::PathQuality, paths::Paths, probers::ProberHealth,
+    recent_pings::RecentPings, sessions::Sessions, table::Table, targets::TargetStates,
 };
 
 /// For each target that is not `up`, by its key: when another host last reached it, and that host's name.
@@ -26,7 +26,7 @@ pub type Sightings = HashMap<u64, (Moment, Arc<str>)>;
 /// Receives the beats that belong to a feature and not to a service. It runs on the thread of a prober, so it must not block.
 pub trait BeatReceiver: Debug + Send + Sync {
     /// Returns the fate of a beat and its answer, if any; `None` if the beat is not for this receiver.
-    fn receive_beat(&self, beat: &Beat) -> Option<(BeatFate, Option<Message>)>;
+    fn receive_beat(&self, beat: &Beat, arrival: Arrival) -> Option<(BeatFate, Option<Message>)>;
 }
 
 /// What the probers have seen. Each entry is written by the prober of its target.

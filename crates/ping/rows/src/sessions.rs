@@ -23,6 +23,7 @@ use serde::{Deserialize, Serialize};
 use zerocopy::FromZeros;
 
 use super::{
+    key_id::SharedKeyId,
     relays::Relays,
     zeroed::{Chunked, Zeroed},
 };
@@ -32,6 +33,8 @@ use super::{
 pub struct Sessions {
     /// The senders that `beats_from: target` does not restrict.
     pub relays: Relays,
+    /// The fleet's previous key, during a key rotation.
+    pub previous_key: SharedKeyId,
     entries: Zeroed<SessionEntry>,
     memories: Chunked<ArcSwapOption<SessionMemory>>,
     /// The row of the first service; those before it belong to targets.
@@ -42,6 +45,7 @@ pub struct Sessions {
 struct SessionEntry {
     state: AtomicU8,
     is_named: AtomicBool,
+    key: SharedKeyId,
     /// Lost beats, known by gaps in their sequence.
     lost: AtomicU32,
     /// How often its sender has restarted.
@@ -86,6 +90,7 @@ impl Sessions {
     pub fn new(services: usize, first_row: usize) -> Self {
         Self {
             relays: Relays::default(),
+            previous_key: SharedKeyId::default(),
             entries: Zeroed::new(services),
             memories: Chunked::new(services),
             first_row: first_row as u32,
@@ -223,6 +228,17 @@ impl Sessions {
         self.entries[service].is_named.store(is_named, Relaxed);
     }
 
+    /// Returns the key of the service's last beat that arrived at a socket.
+    pub fn key(&self, service: ServiceIndex) -> &SharedKeyId {
+        &self.entries[service].key
+    }
+
+    /// Returns whether that key is the fleet's previous one.
+    pub fn uses_previous_key(&self, service: ServiceIndex) -> bool {
+        let previous = self.previous_key.get();
+        previous.is_some() && self.key(service).get() == previous
+    }
+
     /// Returns whether a recent beat may have come from the service's host or from a namesake.
     pub fn is_ambiguous(&self, service: ServiceIndex, now: Moment) -> bool {
         now.0 < self.entries[service].ambiguous_until.load(Relaxed)
@@ -265,6 +281,7 @@ impl Sessions {
 
     /// Drops the [memory](Self::memory) of a service. Only for the prober.
     pub fn forget_sender(&self, service: ServiceIndex) {
+        self.key(service).set(None);
         if let Some(memory) = self.memories.get(service.get()) {
             memory.store(None);
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use heartprobe_agent::beats::job::{
     OUTPUT, Outcome, OutputPart, RunReport, UNSAVED, is_job_message,
 };
-use heartprobe_rows::BeatReceiver;
+use heartprobe_rows::{BeatReceiver, engine::Arrival, key_id::KeyId};
 use probe_common::{
     beat::{Beat, BeatFate},
     wire::Message,
@@ -59,6 +59,18 @@ impl JobBoard {
             }
         });
         Some((run, version))
+    }
+
+    /// Names the jobs whose last report by UDP was signed with this key.
+    pub(crate) fn users_of_key(&self, key: KeyId) -> Vec<String> {
+        let table = self.table.load();
+        let users = table
+            .jobs
+            .iter()
+            .filter(|entry| entry.record.key.get() == Some(key));
+        users
+            .map(|entry| format!("job {}", entry.job.id()))
+            .collect()
     }
 
     /// Notes why a request was refused, because scripts rarely show the answer to anybody.
@@ -142,10 +154,16 @@ impl JobBoard {
 }
 
 impl BeatReceiver for JobBoard {
-    fn receive_beat(&self, beat: &Beat) -> Option<(BeatFate, Option<Message>)> {
+    fn receive_beat(&self, beat: &Beat, arrival: Arrival) -> Option<(BeatFate, Option<Message>)> {
         let message = Some(beat.message()).filter(|message| is_job_message(message))?;
         let Some(part) = OutputPart::decode(message) else {
-            return Some(self.receive(beat.identity(), message));
+            let (fate, answer) = self.receive(beat.identity(), message);
+            if fate.is_recorded()
+                && let Some(entry) = self.table.load().reported(beat.identity())
+            {
+                entry.record.key.set(arrival.key);
+            }
+            return Some((fate, answer));
         };
         let fate = self.receive_part(&part);
         let answer = if fate.is_recorded() {

@@ -158,6 +158,9 @@ impl Services {
                 sessions.set_named(number, true);
             }
             let is_newest = row.newest_beat().seq == message.seq;
+            if fate == BeatFate::Ok && is_newest {
+                sessions.key(number).set(arrival.key);
+            }
             let restarts = message.announces_restart() && fate == BeatFate::Ok;
             if restarts && is_newest {
                 let restart = &mut Arc::make_mut(&mut known.memory).restart;

@@ -1,6 +1,10 @@
 //! The session of one service: its policy, its sender, and its lost beats.
 
-use std::{net::IpAddr, sync::Arc, time::Duration};
+use std::{
+    net::{IpAddr, Ipv4Addr},
+    sync::Arc,
+    time::Duration,
+};
 
 use heartprobe_fleet::{BeatSources, BeatsFrom, Claim, Service};
 use heartprobe_rows::engine::Arrival;
@@ -85,6 +89,9 @@ pub(super) struct DuplicateSender {
 }
 
 impl ServiceSession {
+    /// No host has the broadcast address.
+    pub(crate) const NO_SOURCE: IpAddr = IpAddr::V4(Ipv4Addr::BROADCAST);
+
     pub(super) fn new(service: &Service, now: Moment) -> Self {
         Self {
             target: service.target,
@@ -141,6 +148,12 @@ impl ServiceSession {
     /// Returns whether the service's own sender may have this address.
     pub(super) fn admits(&self, source: IpAddr) -> bool {
         self.beats_from == BeatsFrom::Any || self.has_address(source)
+    }
+
+    /// Returns the only source whose beats are certainly the service's own; `None`: any.
+    pub(crate) fn required_source(&self) -> Option<IpAddr> {
+        let is_bound = self.beats_from == BeatsFrom::Target || self.sources.namesake.is_some();
+        is_bound.then(|| self.address.map_or(Self::NO_SOURCE, |(ip, _)| ip))
     }
 
     /// Returns whether the service's host has this address.

@@ -93,6 +93,7 @@ impl BeatWorld {
             source: ([192, 0, 2, from], 5000).into(),
             interface: InterfaceIndex(3),
             at,
+            key: None,
         };
         self.services
             .receive(&beat, arrival, &self.rows, &self.sessions)

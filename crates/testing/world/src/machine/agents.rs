@@ -69,6 +69,7 @@ impl Agent {
             source: (world.state.addresses.of(host), 40_000).into(),
             interface: links::interface(1 << host),
             at: clock::monotonic(),
+            key: None,
         };
         let health = HostHealth {
             health: HEALTH_UNKNOWN,

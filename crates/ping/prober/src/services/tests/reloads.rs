@@ -157,6 +157,7 @@ impl ReloadWorld {
             source: (source, 5000).into(),
             interface: InterfaceIndex::default(),
             at: now,
+            key: None,
         };
         let (fate, _) = services.receive(&beat, arrival, rows, &observed.sessions);
         self.tell_kernel();

@@ -585,6 +585,7 @@ impl Engine for SimulatedNetwork {
                     source: (incoming.source, 5000).into(),
                     interface: index(incoming.link),
                     at: Moment(incoming.received),
+                    key: None,
                 };
                 on_beat(&beat, arrival);
             }

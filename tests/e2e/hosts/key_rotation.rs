@@ -1,0 +1,77 @@
+//! The monitor shows who still uses the previous key.
+
+use std::fs;
+
+use heartprobe_tests::{
+    agent::{HOST, MONITOR, RUN},
+    daemon::{Daemon, State, folder, heartprobe},
+    net::Net,
+    process::Process,
+    require_root,
+};
+use rustix::process::Signal;
+
+const SENDERS: &str = "heartprobe_previous_key_senders";
+
+#[test]
+fn senders_with_the_previous_key_are_counted_and_named() {
+    require_root!();
+    let (net, files) = (Net::new(), folder());
+    let path = files.path().to_owned();
+    for (name, digit) in [("old", "1"), ("new", "2")] {
+        fs::write(path.join(name), digit.repeat(32)).unwrap();
+    }
+    let start = |namespace, arguments: &str| {
+        Process::start(
+            namespace,
+            heartprobe().args(arguments.split(' ')).current_dir(&path),
+        )
+    };
+    let configure_agent = |keys| {
+        // Without acks, eBPF counts the heartbeats, and the monitor's sockets see only the first.
+        let config = format!(
+            "keys: {{{keys}}}\nhost: {HOST}\nmonitors: [{MONITOR}]\nack: false\n\
+             session_timeout: 6s\nsocket: off\n"
+        );
+        fs::write(path.join("agent.yml"), config).unwrap();
+    };
+    let config = |keys| {
+        format!(
+            "keys: {{{keys}}}\njobs: [{{name: backup, every: 1d, grace: 1h}}]\n\
+             groups: [{{name: web, services: [agent], targets: [{HOST}]}}]\n"
+        )
+    };
+    let run_job = |key| {
+        let mut job = start(
+            &net.fleet,
+            &format!("beat --to {MONITOR} --job backup --key {key}"),
+        );
+        assert!(job.exit(RUN).success(), "{}", job.stderr());
+    };
+    let daemon = Daemon::run_in(files, &net.monitor, &config("current: old"));
+    let expect = |count, line: &str| {
+        daemon.until(line, RUN, |scrape| {
+            scrape.count(SENDERS, &[]) == Some(count)
+        });
+        let mut status = start(&net.monitor, "status");
+        status.exit(RUN);
+        assert!(status.stdout().contains(line), "{}", status.stdout());
+    };
+    configure_agent("current: old, previous: new");
+    let agent = start(&net.fleet, "agent --config.file agent.yml");
+    run_job("old");
+    let scrape = daemon.until_service(HOST, "agent", State::Up, RUN);
+    assert_eq!(scrape.count(SENDERS, &[]), None);
+
+    daemon.reload(&config("current: new, previous: old"));
+    expect(
+        2,
+        &format!("previous key: agent on web/{HOST}, job backup\n"),
+    );
+    configure_agent("current: new");
+    agent.signal(Signal::HUP);
+    expect(1, "1 sender still uses the previous key: job backup\n");
+    run_job("new");
+    expect(0, "no sender");
+    assert_eq!(daemon.scrape().changes_to("dead"), 0);
+}
