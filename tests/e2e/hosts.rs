@@ -11,5 +11,6 @@ mod job_scripts;
 mod jobs;
 mod key_rotation;
 mod mesh;
+mod old_systemd;
 mod restarts;
 mod services;
