@@ -190,6 +190,23 @@ fn getting_started_leads_to_a_message() {
 }
 
 #[test]
+fn package_takes_over_the_files_of_init() {
+    require_root!();
+    for umask in ["022", "077"] {
+        let net = Net::new();
+        Machine::start(&net.monitor).succeed(&format!(
+            "(umask {umask}; sudo target/release/heartprobe init)
+            cp /etc/heartprobe/key first-key
+            sudo apt install './target/package/heartprobe_*.deb'
+            sudo systemctl enable --now heartprobe
+            cmp /etc/heartprobe/key first-key
+            heartprobe reflect --key first-key &
+            until heartprobe status | grep '1 up'; do sleep 1; done"
+        ));
+    }
+}
+
+#[test]
 fn alerting_page_leads_to_a_message() {
     /// What the reader has before: a monitor, and a Prometheus that knows no Alertmanager.
     const INSTALLED: &str = "
