@@ -34,7 +34,7 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// What to build.
 #[derive(clap::Args, Default)]
 pub struct PackageOptions {
-    /// Only the two Debian packages for this machine, from the programs of `cargo build --release`
+    /// Only the two Debian packages and the agent's tarball for this machine, from `cargo build --release`
     #[arg(long, conflicts_with_all = ["tarball", "image_files"])]
     deb: bool,
     /// Only for this machine's architecture, in half the time
@@ -134,7 +134,31 @@ fn debian_packages(root: &Path) -> Result<Vec<PathBuf>> {
         process::run(Command::new("strip").arg(program))?;
         debian::package(root, &tree, architecture, &maintainer, 1)
     };
-    Product::ALL.into_iter().map(pack).collect()
+    let mut files = Product::ALL
+        .into_iter()
+        .map(pack)
+        .collect::<Result<Vec<_>>>()?;
+    // The packages need this machine's glibc or a later one. The static agent runs on any host.
+    let agent = programs::link_static_agent(root)?;
+    let tree = Tree::new(root, Product::Agent, &agent, &built(Product::Full))?;
+    let tarball = tarball(&tree, architecture)?;
+    println!("{}", tarball.display());
+    files.push(tarball);
+    Ok(files)
+}
+
+/// Packs the files as a tarball beside their folder.
+fn tarball(tree: &Tree, architecture: Architecture) -> Result<PathBuf> {
+    let file = tree
+        .folder
+        .with_file_name(tree.product.tarball(architecture));
+    let rename = format!(
+        "flags=r;s,^[.],{},",
+        tree.product.static_program(architecture)
+    );
+    let mut archive = tar("--create", 0, &file, &tree.folder);
+    process::run(archive.args(["--gzip", "--transform", &rename, "."]))?;
+    Ok(file)
 }
 
 impl Release {
@@ -148,11 +172,7 @@ impl Release {
             fs::copy(&programs.standalone, &program)?;
             let tree = Tree::new(root, product, &program, &generator)?;
             tree.add_bills(root)?;
-            let tarball = self.output.join(product.tarball(architecture));
-            let rename = format!("flags=r;s,^[.],{name},");
-            let mut archive = tar("--create", 0, &tarball, &tree.folder);
-            process::run(archive.args(["--gzip", "--transform", &rename, "."]))?;
-            self.files.extend([program, tarball]);
+            self.files.extend([program, tarball(&tree, architecture)?]);
             if let Some(maintainer) = maintainer {
                 let tree = Tree::new(root, product, &programs.dynamic, &generator)?;
                 tree.add_bills(root)?;

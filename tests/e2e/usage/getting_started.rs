@@ -166,6 +166,7 @@ fn getting_started_leads_to_a_message() {
     monitor.succeed(&format!(
         "mkdir -p /etc/prometheus /etc/grafana/provisioning; echo mine | tee {own_files}"
     ));
+    host.succeed("copy-agent-tarball");
     let mut key = String::new();
     for block in blocks {
         match block.machine.as_str() {

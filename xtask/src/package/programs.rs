@@ -1,7 +1,7 @@
 //! The release builds for one architecture. Each program is compiled once and linked twice: with the system's glibc, and statically.
 
 use std::{
-    fs,
+    env, fs,
     path::{Path, PathBuf},
     process::Command,
 };
@@ -145,6 +145,22 @@ impl Compiler {
             name.to_owned()
         }
     }
+}
+
+/// Links the agent statically, from the libraries of `cargo build --release`. `cargo rustc` would
+/// give the dependencies other features, and so compile them again.
+pub fn link_static_agent(root: &Path) -> Result<PathBuf> {
+    let program = root.join("target/release/heartprobe-agent-static");
+    process::run(
+        Command::new(env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()))
+            .current_dir(root)
+            .args(["crates/host/agent/src/main.rs", "--edition=2024", "-O"])
+            .args(["-Ctarget-feature=+crt-static", "-Cstrip=symbols"])
+            .arg("--extern=heartprobe_agent=target/release/libheartprobe_agent.rlib")
+            .args(["-Ldependency=target/release/deps", "-o"])
+            .arg(&program),
+    )?;
+    Ok(program)
 }
 
 fn check_agent_size(size: u64) -> Result<()> {

@@ -55,6 +55,21 @@ role_with_tarball() {
   test "$process" = "$(systemctl show --property MainPID --value heartprobe-agent)"
 }
 
+# A new host gets the tarball if the package was built with a newer glibc, and then keeps it.
+role_with_newer_package() {
+  systemctl stop heartprobe-agent
+  rm /usr/bin/heartprobe /usr/bin/heartprobe-agent
+  dpkg-deb --raw-extract heartprobe-agent_*.deb newer
+  sed -i 's/libc6[^,]*/libc6 (>= 2.99)/' newer/DEBIAN/control
+  dpkg-deb -Znone --build newer heartprobe-agent_*.deb
+  play ''
+  runs heartprobe-agent
+  answers key
+  play ''
+  grep 'changed=0' played
+}
+
 role_with_package
 role_with_whole_package
 role_with_tarball
+role_with_newer_package

@@ -1,6 +1,6 @@
 # meta/argument_specs.yml describes all variables.
 heartprobe_agent_version: "*"
-heartprobe_agent_format: "{{ 'deb' if ansible_facts.os_family == 'Debian' else 'tarball' }}"
+heartprobe_agent_format: auto
 heartprobe_agent_program: auto
 heartprobe_agent_previous_key: ""
 heartprobe_agent_services: []

@@ -29,9 +29,11 @@ argument_specs:
         description: The version to install, if the folder has several.
         type: str
       heartprobe_agent_format:
-        description: By default the package on Debian and Ubuntu, and the tarball elsewhere.
+        description: >-
+          With `auto`, a host keeps the format that it has. A new host gets the package if it runs Debian or Ubuntu with a recent
+          enough glibc, and otherwise the tarball, whose program resolves names only by /etc/hosts and DNS.
         type: str
-        choices: [deb, tarball]
+        choices: [auto, deb, tarball]
       heartprobe_agent_program:
         description: >-
           The program to install. With `auto`, a host keeps the one that it has. A new host gets `heartprobe-agent`, or `heartprobe` if

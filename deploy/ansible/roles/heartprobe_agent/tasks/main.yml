@@ -4,23 +4,32 @@
     get_checksum: false
   register: heartprobe_agent_installed
 
-- name: Find the package
-  ansible.builtin.assert:
-    that: heartprobe_agent_found | length == 1
-    fail_msg: >-
-      {{ heartprobe_agent_found | length }} files match {{ heartprobe_agent_pattern }}. Build one with `cargo xtask package`,
-      or choose one with heartprobe_agent_version.
-    quiet: true
+- name: Ask whether a package has installed it
+  ansible.builtin.command: dpkg-query --search /usr/bin/heartprobe
+  register: heartprobe_agent_owner
+  changed_when: false
+  failed_when: false
+  check_mode: false
+  when: ansible_facts.os_family == 'Debian'
 
-- name: Copy the package
-  ansible.builtin.copy:
-    src: "{{ heartprobe_agent_found[0] }}"
-    dest: "{{ heartprobe_agent_copy }}"
-    mode: "0644"
-  register: heartprobe_agent_package
+- name: Choose the format
+  ansible.builtin.set_fact:
+    heartprobe_agent_chosen_format: >-
+      {{ heartprobe_agent_format if heartprobe_agent_format != 'auto'
+      else 'tarball' if ansible_facts.os_family != 'Debian'
+      else 'tarball' if heartprobe_agent_installed.stat.exists and heartprobe_agent_owner.rc != 0
+      and query('ansible.builtin.fileglob', heartprobe_agent_packages ~ '/' ~ heartprobe_agent_current ~ heartprobe_agent_endings.tarball)
+      else 'deb' }}
+
+- name: Copy it
+  ansible.builtin.include_tasks: copy.yml
+
+- name: Check the host's glibc
+  ansible.builtin.include_tasks: glibc.yml
+  when: heartprobe_agent_chosen_format == 'deb' and not (ansible_check_mode and heartprobe_agent_package is changed)
 
 - name: Install it
-  ansible.builtin.include_tasks: "{{ heartprobe_agent_format }}.yml"
+  ansible.builtin.include_tasks: "{{ heartprobe_agent_chosen_format }}.yml"
   # A dry run has not copied the package.
   when: not (ansible_check_mode and heartprobe_agent_package is changed)
 
