@@ -7,6 +7,7 @@ mod isolation;
 mod lint;
 pub mod programs;
 mod public_copy;
+mod quick;
 mod release;
 mod schedule;
 mod steps;
@@ -31,7 +32,7 @@ use crate::{
 };
 
 /// What to run.
-#[derive(clap::Args)]
+#[derive(clap::Args, Default)]
 pub struct TestOptions {
     /// Run only the tests whose name contains one of these, such as `heartprobe_prober` or `loss::`
     #[arg(value_name = "NAME")]
@@ -42,6 +43,12 @@ pub struct TestOptions {
     /// Run all parts, or with --only, run those at full size
     #[arg(long)]
     full: bool,
+    /// Test only the main job, with the programs that `cargo run -- demo` has built
+    #[arg(long, conflicts_with_all = ["names", "only", "full"])]
+    quick: bool,
+    /// With --quick, reuse the build of `cargo xtask test` instead
+    #[arg(long, requires = "quick")]
+    optimized: bool,
 }
 
 /// A part that a developer can run by itself.
@@ -76,7 +83,7 @@ pub enum TestPart {
 }
 
 impl TestPart {
-    fn needs(self) -> &'static [Needs] {
+    fn needs(self, is_quick: bool) -> &'static [Needs] {
         match self {
             Self::Lint => &[setup::EBPF],
             Self::Dependencies => &[setup::DEPENDENCIES],
@@ -85,6 +92,7 @@ impl TestPart {
             // The tests that would use the tools are skipped.
             _ if !process::is_privileged() => &[],
             Self::Unit => &[setup::NETWORK],
+            Self::E2e if is_quick => &[setup::QUICK_TESTS],
             Self::Install => &[setup::INSTALL],
             Self::E2e | Self::Engines | Self::Upgrade | Self::Soak | Self::Kubernetes => {
                 &[setup::TESTS]
@@ -116,6 +124,10 @@ impl TestOptions {
 
     /// Returns the command line that runs only the `failed` parts again.
     fn repetition(&self, failed: &[TestPart]) -> String {
+        if self.quick {
+            let build = if self.optimized { " --optimized" } else { "" };
+            return format!("cargo xtask test --quick{build}");
+        }
         let parts = self.parts().filter(|part| failed.contains(part));
         let parts: Vec<_> = parts
             .filter_map(|part| Some(part.to_possible_value()?.get_name().to_owned()))
@@ -192,7 +204,11 @@ fn run_part(run: &mut TestRun<'_>, part: TestPart, options: &TestOptions) {
 /// while the setup waits for downloads.
 fn prepare(run: &mut TestRun<'_>, options: &TestOptions, failed: &mut Vec<TestPart>) -> bool {
     let root = run.root;
-    let needs: Vec<_> = options.parts().flat_map(TestPart::needs).copied().collect();
+    let needs: Vec<_> = options
+        .parts()
+        .flat_map(|part| part.needs(options.quick))
+        .copied()
+        .collect();
     let plan = Plan::announce(root, &needs);
     thread::scope(|scope| {
         let installing = scope.spawn(|| plan.install(root));
@@ -209,7 +225,11 @@ fn prepare(run: &mut TestRun<'_>, options: &TestOptions, failed: &mut Vec<TestPa
             Ok(missing) => run.not_installed = missing,
             Err(error) => {
                 run.step("setup", |_| Err(error));
-                failed.extend(options.parts().filter(|part| !part.needs().is_empty()));
+                failed.extend(
+                    options
+                        .parts()
+                        .filter(|part| !part.needs(options.quick).is_empty()),
+                );
             }
         }
         is_built
@@ -243,9 +263,8 @@ mod tests {
     #[test]
     fn repetition_names_each_failed_part_once_and_keeps_the_other_options() {
         let mut options = TestOptions {
-            names: Vec::new(),
-            only: Vec::new(),
             full: true,
+            ..TestOptions::default()
         };
         assert_eq!(
             options.repetition(&[Lint, Kernels, Lint]),
@@ -254,7 +273,7 @@ mod tests {
         options = TestOptions {
             names: vec!["loss::".into()],
             only: vec![Unit],
-            full: false,
+            ..TestOptions::default()
         };
         assert_eq!(
             options.repetition(&[Unit, E2e]),

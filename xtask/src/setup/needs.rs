@@ -17,9 +17,13 @@ const LINKS: &[Need] = &[
 /// For the trial of `cargo install`.
 pub const INSTALL: Needs = &[LINKS, &[Need::Package("busybox", "busybox-static")]];
 
+/// For `cargo xtask test --quick`.
+pub const QUICK_TESTS: Needs = &[LINKS, BASICS, &[Need::Package("python3", "python3")]];
+
 /// For the end-to-end tests.
 pub const TESTS: Needs = &[
     LINKS,
+    BASICS,
     PEERS,
     &[
         Need::Package("curl", "curl"),
@@ -39,6 +43,7 @@ pub const TESTS: Needs = &[
 /// For the bench, with the tools that it compares.
 pub const BENCH: Needs = &[
     LINKS,
+    BASICS,
     PEERS,
     &[
         Need::Package("masscan", "masscan"),
@@ -50,11 +55,8 @@ pub const BENCH: Needs = &[
     ],
 ];
 
-/// The programs that both the tests and the bench run beside the monitor.
-const PEERS: &[Need] = &[
-    Need::Package("chromedriver", "chromium-driver"),
-    Need::Package("chromium", "chromium"),
-    Need::Package("fping", "fping"),
+/// The programs that even the quick tests need.
+const BASICS: &[Need] = &[
     Need::Package("nft", "nftables"),
     Need::Service(Service {
         // The alert rules need it. Ubuntu 22.04 has an older one.
@@ -68,6 +70,13 @@ const PEERS: &[Need] = &[
             &["amtool", "prometheus-alertmanager"],
         )
     }),
+];
+
+/// The other programs that both the tests and the bench run beside the monitor.
+const PEERS: &[Need] = &[
+    Need::Package("chromedriver", "chromium-driver"),
+    Need::Package("chromium", "chromium"),
+    Need::Package("fping", "fping"),
     Need::Service(Service::new(
         "prometheus-blackbox-exporter",
         &["prometheus-blackbox-exporter"],

@@ -7,6 +7,7 @@ use std::{collections::BTreeSet, path::Path};
 
 use anyhow::{Context as _, Result, ensure};
 
+use super::quick::E2E_SELECTION;
 use crate::process;
 
 /// The selection with which the tests are built.
@@ -39,6 +40,15 @@ pub fn check(root: &Path) -> Result<()> {
             differences.join("\n")
         );
     }
+    let demo = tree(root, "--edges normal,build")?;
+    let quick = tree(root, &format!("{E2E_SELECTION} --edges normal,build,dev"))?;
+    let (demo, mut quick) = (packages(&demo), packages(&quick));
+    quick.retain(|(package, _)| demo.iter().any(|(name, _)| name == package));
+    ensure!(
+        quick.is_subset(&demo),
+        "`cargo xtask test --quick` builds with other features than the demo: adjust tests/Cargo.toml\n{:?}",
+        quick.difference(&demo).collect::<Vec<_>>()
+    );
     let single = tree(root, "--package xtask --edges normal,build,dev")?;
     let (single, tests) = (packages(&single), packages(&tests));
     ensure!(

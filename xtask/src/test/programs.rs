@@ -3,7 +3,7 @@
 use std::{
     fs, io,
     path::{Path, PathBuf},
-    process::{Command, Stdio},
+    process::Stdio,
 };
 
 use anyhow::{Context as _, Result, ensure};
@@ -30,7 +30,7 @@ const UNOPTIMIZED_TESTS: [&str; 6] = [
 
 /// A library, program or integration test that has tests.
 pub struct TestProgram {
-    package: String,
+    pub package: String,
     pub name: String,
     is_library: bool,
     sources: PathBuf,
@@ -75,7 +75,7 @@ impl TestProgram {
 pub fn build(programs: &[TestProgram]) -> Result<Vec<TestCase>> {
     let mut cases = Vec::new();
     for arguments in commands(programs) {
-        cases.extend(run_build(process::cargo().args(arguments.split(' ')))?);
+        cases.extend(run_build(&arguments)?);
     }
     cases.sort_by_cached_key(TestCase::to_string);
     Ok(cases)
@@ -110,8 +110,10 @@ fn commands(programs: &[TestProgram]) -> Vec<String> {
     commands
 }
 
-fn run_build(cargo: &mut Command) -> Result<Vec<TestCase>> {
-    let output = cargo
+/// Runs cargo with these arguments, and lists the tests that it has built.
+pub fn run_build(arguments: &str) -> Result<Vec<TestCase>> {
+    let output = process::cargo()
+        .args(arguments.split(' '))
         .args(["--message-format", "json-render-diagnostics"])
         .stderr(Stdio::inherit())
         .output()

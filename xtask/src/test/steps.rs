@@ -29,7 +29,7 @@ pub struct TestRun<'a> {
     pub daemon: PathBuf,
     started: Instant,
     done: usize,
-    left_out: Vec<String>,
+    pub left_out: Vec<String>,
     /// The tools that the setup could not install, each with the reason.
     pub not_installed: Vec<String>,
     /// The steps that failed, each with the reason.

@@ -9,7 +9,7 @@ use super::{
     case::{Outcome, TestCase},
     programs::{self, TestProgram},
     public_copy::PublicCopy,
-    schedule,
+    quick, schedule,
     steps::{StepResult, TestRun},
 };
 use crate::{kernels, process, soak};
@@ -65,6 +65,9 @@ pub const RAW_ENGINES: [(&str, &str); 2] = [("af-xdp", "AF_XDP: "), ("kernel", "
 impl TestRun<'_> {
     /// Builds the tests that start first.
     pub fn build(options: &TestOptions) -> Result<StepResult> {
+        if options.quick {
+            return quick::build_e2e(options.optimized).map(|_| StepResult::Done);
+        }
         let (first, _) = stages(options)?;
         programs::build(&first)?;
         Ok(StepResult::Done)
@@ -76,6 +79,9 @@ impl TestRun<'_> {
             !self.ci || process::is_privileged(),
             "in CI, the tests of eBPF need root with CAP_SYS_ADMIN"
         );
+        if options.quick {
+            return self.quick_tests(options.optimized);
+        }
         let (first, second) = stages(options)?;
         let names = options.patterns();
         let cases = build_cases(&first, &names)?;
@@ -158,7 +164,7 @@ impl TestRun<'_> {
     }
 
     /// Runs these tests, and those that `build_more` builds meanwhile.
-    fn run_cases(
+    pub fn run_cases(
         &mut self,
         cases: Vec<TestCase>,
         build_more: impl FnOnce() -> Result<Vec<TestCase>> + Send,
