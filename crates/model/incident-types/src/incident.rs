@@ -104,9 +104,13 @@ pub struct Headline {
 }
 
 impl Headline {
-    /// Ends the cause of a group whose hosts were all healthy when they were removed. Keep these
-    /// words: they are stored, and older monitors pass a cause on, but would drop a new field.
-    pub const SCALED_TO_ZERO: &str = " (all left healthy; set min_up: 0 if that is normal)";
+    /// Ends the cause of a group whose hosts were all healthy when they were removed. The mark is
+    /// a sentence, because older monitors pass a cause on, but would drop a new field.
+    pub const SCALED_TO_ZERO: &str = Self::SCALED_TO_ZERO_WORDINGS[0];
+
+    /// Every wording that a release has stored, the newest first. Add to them, and change none.
+    const SCALED_TO_ZERO_WORDINGS: [&str; 1] =
+        [" (all left healthy; set min_up: 0 if that is normal)"];
 
     /// Returns one that [`Locale::complete`](crate::text::Locale::complete) has yet to give an id.
     #[doc(hidden)]
@@ -198,7 +202,8 @@ impl Headline {
 
     /// Returns whether it reports a group without `min_up` whose hosts all left healthy.
     pub fn is_scaled_to_zero(&self) -> bool {
-        self.short_group().is_some() && self.cause.ends_with(Self::SCALED_TO_ZERO)
+        let is_marked = |wording: &&str| self.cause.ends_with(wording);
+        self.short_group().is_some() && Self::SCALED_TO_ZERO_WORDINGS.iter().any(is_marked)
     }
 
     /// Returns whether it is about one host.
