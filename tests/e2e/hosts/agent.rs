@@ -37,7 +37,9 @@ fn file(folder: &TempDir) -> PathBuf {
 /// Returns a configuration with this monitor and these services.
 fn config(monitor: &Hearing, rest: &str) -> String {
     let at = monitor.at();
-    format!("host: web-1\nreflect: off\nmonitors: [\"{at}\"]\nbeat_interval: 50ms\n{rest}\n")
+    format!(
+        "host: web-1\nreflect: off\nmonitors: [\"{at}\"]\nbeat_interval: 50ms\n{rest}\nsocket: agent.sock\n"
+    )
 }
 
 impl Agent {

@@ -306,7 +306,7 @@ fn start(net: &Net, command: &str, mut strace: Command, folder: &Path) -> Proces
              groups: [{{name: test, targets: [\"{HOST}\"]}}]\n"
         ),
         _ => format!(
-            "host: web-1\nreflect: {{listen: [\"127.0.0.1:{port}\"]}}\nmonitors: [\"127.0.0.1:9\"]\nbeat_interval: 100ms\n\
+            "host: web-1\nsocket: off\nreflect: {{listen: [\"127.0.0.1:{port}\"]}}\nmonitors: [\"127.0.0.1:9\"]\nbeat_interval: 100ms\n\
              services: [{{name: web, check: {{command: [\"true\"]}}, interval: 200ms}}]\n"
         ),
     };

@@ -70,7 +70,10 @@ fn monitor_and_agent_survive_any_failure_of_their_log() {
             "run",
             "xdp: off\ngroups: [{name: a, targets: [127.0.0.1]}]\n",
         ),
-        ("agent", "host: a\nreflect: off\nmonitors: [127.0.0.1]\n"),
+        (
+            "agent",
+            "host: a\nreflect: off\nsocket: off\nmonitors: ['127.0.0.1:9']\n",
+        ),
     ];
     for (daemon, configuration) in configurations {
         let file = folder.path().join(daemon);
