@@ -7,3 +7,4 @@ mod storage_0_2_0;
 mod storage_0_3_0;
 mod storage_0_4_0;
 mod storage_0_5_0;
+mod storage_0_6_0;
