@@ -29,7 +29,7 @@ const PARTS: [&str; 14] = [
     "verdict::tests::verdict_follows_from_the_whole_history",
     "session::tests::session_follows_from_the_whole_history",
     "tests::verdict_of_any_cluster_follows_the_documented_rules",
-    "selection::tests::no_history_exceeds_the_limits",
+    "decision::selection::tests::no_history_exceeds_the_limits",
 ];
 
 /// The crates that have them.

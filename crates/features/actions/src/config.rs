@@ -1,5 +1,6 @@
 //! The list of actions: rules that say when to act, on whom, and how.
 
+pub mod check;
 mod kinds;
 mod rule_keys;
 mod trigger;
@@ -18,8 +19,8 @@ use heartprobe_yaml::{Field, keys, problem::Place};
 
 use self::rule_keys::RuleKeys;
 use crate::{
-    ActionLimits, ActionRule, ActionRules, ReportedState, Scope, check::ActionReport,
-    watchdog::Watchdog,
+    ActionLimits, ActionRule, ActionRules, ReportedState, Scope, config::check::ActionReport,
+    director::watchdog::Watchdog,
 };
 
 keys!(TopKeys: actions, watchdog);

@@ -3,6 +3,8 @@
 //! It reads the current state, so it misses no lasting change, however late it runs. Events only supply the previous state.
 
 mod dispatch;
+pub mod runner;
+pub mod watchdog;
 
 use std::{
     collections::HashMap,
@@ -32,19 +34,20 @@ use tokio::{
     },
 };
 
-use super::{
-    Action, ActionRule, ActionRules, ActionStorage, DeliveryError, Trigger, Webhook,
-    haproxy::ServerStates,
-    kind::ServerContext,
-    observation::Observation,
-    pace::Pace,
-    permission::{Fitness, Mandate, Permission},
-    runner::{Origins, RuleRunner},
-    storage,
-};
 use crate::{
+    Action, ActionRule, ActionRules, ActionStorage, DeliveryError, Trigger, Webhook,
+    decision::{
+        observation::Observation,
+        permission::{Fitness, Mandate, Permission},
+    },
+    director::runner::{Origins, RuleRunner},
+    kinds::{haproxy::ServerStates, kind::ServerContext},
     metrics::{ActionMetrics, SuspendReason},
-    shared_orders::{AdminState, ReceiverId, SharedOrders},
+    orders::{
+        pace::Pace,
+        shared_orders::{AdminState, ReceiverId, SharedOrders},
+        storage,
+    },
 };
 
 /// How often verdicts are polled.

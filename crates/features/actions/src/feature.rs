@@ -20,15 +20,10 @@ use tokio::runtime::Handle;
 
 use crate::{
     ActionRules,
+    api::{control, health, receipts::Receipts},
     config::{self, ActionSettings},
-    control,
-    director::{ActionOptions, Director},
-    health,
-    receipts::Receipts,
-    runner::AbortOnDrop,
-    shared_orders::SharedOrders,
-    storage,
-    watchdog::Watchdog,
+    director::{ActionOptions, Director, runner::AbortOnDrop, watchdog::Watchdog},
+    orders::{shared_orders::SharedOrders, storage},
 };
 
 /// How long the shutdown waits for the director, whose disk may hang.

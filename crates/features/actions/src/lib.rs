@@ -1,78 +1,66 @@
 //! Actions: what happens outside of heartprobe when a verdict changes. See `docs/actions.md`.
 //!
-//! An *order* is one start or end of an action, queued until it is delivered. [`Selection`] decides which targets a rule acts on,
-//! and [`Orders`] which orders are due. Both are pure: they do no I/O and have no clock. The director evaluates the rules on its
+//! An *order* is one start or end of an action, queued until it is delivered. `Director::poll` in
+//! `director.rs` is one pass from verdicts and incidents to deliveries. Each part is a folder:
+//!
+//! | Folder | Question |
+//! | --- | --- |
+//! | `config` | Which rules are there, and what does `check-config` say about them? |
+//! | `decision` | May a rule act now, and on which hosts or incidents? |
+//! | `orders` | Which order is due, and how does it survive a restart or a change of leader? |
+//! | `kinds` | How is an order carried out: by a command, a webhook, DNS, a file or HAProxy? |
+//! | `director` | Which thread drives the rules, and hands values between these parts? |
+//! | `api` | What can other programs ask, or hold, by HTTP? |
+//!
+//! [`Selection`] and [`Orders`] are pure: they do no I/O and have no clock. The director has its
 //! own thread and delivers orders in tasks, so that nothing here can delay a ping or a verdict.
 
 #![forbid(unsafe_code)]
 
-mod agent_check;
-mod check;
-mod command;
+mod api;
 mod config;
-mod consul;
-mod control;
-mod coverage;
-mod delivery;
+mod decision;
 mod director;
-mod dns;
 mod error;
-mod event;
 mod feature;
-mod file;
-mod format;
-mod haproxy;
-mod health;
-mod health_status;
-mod kind;
-mod listen;
+mod kinds;
 pub mod metrics;
-mod notices;
-mod observation;
 mod orders;
-mod pace;
 #[cfg(test)]
 mod pager_tests;
-mod peer_releases;
-mod permission;
-mod reasons;
-mod receipts;
-mod rule_targets;
-mod runner;
-mod selection;
-mod shared_orders;
-mod storage;
-mod template;
-mod topic;
-mod watchdog;
-mod webhook;
 
 use std::{sync::Arc, time::Duration};
 
 use heartprobe_incidents::Severity;
 
 pub use self::{
-    agent_check::AgentCheck,
-    command::{ActionCommand, SimulatedCommands},
     config::ActionSettings,
-    coverage::{Coverage, Scope},
-    delivery::{DeliveryContext, DeliveryError},
-    dns::DnsZone,
+    decision::{
+        coverage::{Coverage, Scope},
+        notices::incident_event,
+        selection::{ActionLimits, Selection},
+    },
     error::ActionError,
     feature::Actions,
-    file::RenderedFile,
-    format::{MessageFormat, RoutingKey},
-    haproxy::Haproxy,
-    kind::Action,
-    notices::incident_event,
-    orders::Orders,
-    selection::{ActionLimits, Selection},
-    shared_orders::AdminState,
-    storage::{ActionStorage, hold},
-    template::Template,
-    webhook::{Webhook, WebhookSecret},
+    kinds::{
+        agent_check::AgentCheck,
+        command::{ActionCommand, SimulatedCommands},
+        dns::DnsZone,
+        file::RenderedFile,
+        format::{MessageFormat, RoutingKey},
+        haproxy::Haproxy,
+        kind::Action,
+        template::Template,
+        webhook::{Webhook, WebhookSecret},
+    },
+    orders::{
+        Orders,
+        delivery::{DeliveryContext, DeliveryError},
+        event::{ActionEvent, ActionPhase, ReportedState},
+        shared_orders::AdminState,
+        storage::{ActionStorage, hold},
+    },
 };
-pub use crate::event::{ActionEvent, ActionPhase, ReportedState};
 
 /// The rules of a configuration, in its order.
 pub type ActionRules = Arc<[Arc<ActionRule>]>;

@@ -1,6 +1,13 @@
 //! What is to be done for each target: retried until it succeeds or is refused, and in order for each target. Pure.
 
+pub mod delivery;
+pub mod event;
+pub mod pace;
+pub mod peer_releases;
 mod scheduled;
+pub mod shared_orders;
+pub mod storage;
+pub mod topic;
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -12,8 +19,13 @@ use heartprobe_time::Moment;
 
 use self::scheduled::ScheduledOrders;
 pub use self::scheduled::Urgency;
-use super::{ActionEvent, ActionPhase, MessageFormat, delivery::FailureKind};
-use crate::shared_orders::{AdminState, ReceiverId, TargetOrders};
+use crate::{
+    ActionEvent, ActionPhase, MessageFormat,
+    orders::{
+        delivery::FailureKind,
+        shared_orders::{AdminState, ReceiverId, TargetOrders},
+    },
+};
 
 /// The delay before the first retry. It doubles with each further one.
 const FIRST_RETRY: Duration = Duration::from_secs(1);

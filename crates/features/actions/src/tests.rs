@@ -11,12 +11,12 @@ use heartprobe_time::{BootTime, Moment};
 use heartprobe_verdicts::{cause::Cause, verdict::State};
 use probe_common::index::{RowIndex, TargetIndex};
 
-use super::{
-    observation::Observation,
-    runner::{Origins, RuleRunner},
+use crate::{
+    decision::observation::Observation,
+    director::runner::{Origins, RuleRunner},
+    orders::shared_orders::{SharedOrders, TargetOrders},
     *,
 };
-use crate::shared_orders::{SharedOrders, TargetOrders};
 
 const HOSTS: usize = 4;
 const MS: u64 = 1_000_000;
@@ -97,7 +97,7 @@ impl Actor {
         for event in &started {
             let result = succeeded
                 .then_some(())
-                .ok_or(super::delivery::FailureKind::Transient);
+                .ok_or(crate::orders::delivery::FailureKind::Transient);
             self.runner.finish(&[event.subject()], result, 1.0, now);
         }
         started

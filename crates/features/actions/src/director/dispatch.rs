@@ -10,8 +10,9 @@ use heartprobe_time::Moment;
 use super::{Director, FinishedDelivery, webhook};
 use crate::{
     Action, ActionEvent, DeliveryContext, DeliveryError, MessageFormat, Trigger,
-    delivery::FailureKind, orders::OrderFate, permission::Mandate, runner::RuleRunner,
-    shared_orders::AdminState,
+    decision::permission::Mandate,
+    director::runner::RuleRunner,
+    orders::{OrderFate, delivery::FailureKind, shared_orders::AdminState},
 };
 
 /// Why an order is dropped without a request.

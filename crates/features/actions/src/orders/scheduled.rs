@@ -7,7 +7,7 @@ use heartprobe_time::Moment;
 
 use crate::{
     ActionEvent, ActionPhase,
-    shared_orders::{ReceiverId, TargetOrders},
+    orders::shared_orders::{ReceiverId, TargetOrders},
 };
 
 /// The priority of an order; the lowest value is sent first. Ties go to the oldest order, or the repetitions for a few targets

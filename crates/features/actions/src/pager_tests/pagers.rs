@@ -10,7 +10,7 @@ use heartprobe_live::incidents::IncidentBoard;
 use heartprobe_time::Moment;
 use serde_json::Value;
 
-use crate::{ActionRule, MessageFormat, Orders, RoutingKey, notices::Notices};
+use crate::{ActionRule, MessageFormat, Orders, RoutingKey, decision::notices::Notices};
 
 const RULES: &str = include_str!("../../../../../deploy/prometheus/heartprobe.rules.yml");
 const ROUTES: &str = include_str!("../../../../../deploy/alertmanager/alertmanager.yml");

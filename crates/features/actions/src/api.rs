@@ -1,0 +1,7 @@
+//! What actions add to the HTTP API.
+
+pub mod consul;
+pub mod control;
+pub mod health;
+pub mod health_status;
+pub mod receipts;

@@ -1,0 +1,275 @@
+//! The part of Consul's API that service discovery uses. Each group is a service.
+
+use std::{
+    collections::HashMap,
+    sync::{Arc, Mutex, PoisonError, Weak},
+    time::Duration,
+};
+
+use axum::{
+    Router,
+    extract::{Path, Query, State as Shared},
+    http::StatusCode,
+    response::{IntoResponse, Response},
+    routing::get,
+};
+use heartprobe_fleet::{Fleet, Target, label_texts};
+use heartprobe_live::{
+    overview::{Overview, SubjectReading},
+    snapshot::Live,
+};
+use heartprobe_os::threads;
+use heartprobe_values::duration;
+use serde_json::{Value, json};
+use tokio::{
+    sync::broadcast::error::RecvError,
+    time::{interval, timeout},
+};
+
+use crate::{
+    ActionLimits,
+    api::health_status::{as_json, status},
+};
+
+/// How long a blocking query waits for a change unless it says otherwise, and at most.
+const WAIT: Duration = Duration::from_mins(5);
+
+/// How often a blocking query polls for a new fleet: a new label or address causes no event.
+const FLEET_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The data centre that Consul's clients are told.
+const DATA_CENTRE: &str = "heartprobe";
+
+const PASSING: &str = "passing";
+
+type Parameters = HashMap<String, String>;
+
+/// The verdicts, and an index of their changes for blocking queries.
+struct Catalog {
+    live: Arc<Live>,
+    /// The last fleet seen, and its number. A shared fleet keeps its own version when only addresses change.
+    fleet: Mutex<(Weak<Fleet>, u64)>,
+}
+
+impl Catalog {
+    /// Returns a number that rises with each new fleet.
+    fn generation(&self) -> u64 {
+        let mut seen = self.fleet.lock().unwrap_or_else(PoisonError::into_inner);
+        let fleet = Arc::downgrade(&self.live.whole_fleet());
+        if !seen.0.ptr_eq(&fleet) {
+            *seen = (fleet, seen.1 + 1);
+        }
+        seen.1
+    }
+
+    /// Returns a number that also rises with each event. Read it before the data that it stands for.
+    fn index(&self) -> u64 {
+        self.live.whole_events().sequence() + self.generation()
+    }
+}
+
+pub(crate) fn router(live: Arc<Live>) -> Router {
+    let fleet = Mutex::default();
+    Router::new()
+        .route("/v1/health/service/{group}", get(health))
+        .route("/v1/catalog/service/{group}", get(instances))
+        .route("/v1/catalog/services", get(groups))
+        .route("/v1/agent/self", get(own))
+        .with_state(Arc::new(Catalog { live, fleet }))
+}
+
+/// The targets of a group with their health. With `passing`, only those that serve.
+async fn health(
+    Shared(catalog): Shared<Arc<Catalog>>,
+    Path(group): Path<String>,
+    Query(query): Query<Parameters>,
+) -> Response {
+    wait_for_change(&catalog, &query, |changed| changed == group).await;
+    let passing = query.get(PASSING).map(|value| value.to_ascii_lowercase());
+    let is_filtered = passing.is_some_and(|value| !matches!(&*value, "0" | "f" | "false"));
+    search(catalog, group, move |overview, group| {
+        let readings: Vec<_> = members(overview, group).collect();
+        let failing = readings
+            .iter()
+            .filter(|reading| status(reading).1 != PASSING);
+        // Clients filter by the status themselves, so a target that stays in has to pass.
+        let all_pass = failing.count() > ActionLimits::default().limit(readings.len());
+        let entries = readings.iter().filter_map(|reading| {
+            let status = if all_pass { PASSING } else { status(reading).1 };
+            let instance = || Instance::new(&overview.fleet, reading.target);
+            (!is_filtered || status == PASSING).then(|| instance().health_entry(reading, status))
+        });
+        entries.collect()
+    })
+    .await
+}
+
+/// All targets of a group, whatever their health.
+async fn instances(
+    Shared(catalog): Shared<Arc<Catalog>>,
+    Path(group): Path<String>,
+    Query(query): Query<Parameters>,
+) -> Response {
+    wait_for_change(&catalog, &query, |changed| changed == group).await;
+    search(catalog, group, move |overview, group| {
+        members(overview, group)
+            .map(|reading| Instance::new(&overview.fleet, reading.target).catalog_entry())
+            .collect()
+    })
+    .await
+}
+
+/// The groups as services, for clients that look for all.
+async fn groups(
+    Shared(catalog): Shared<Arc<Catalog>>,
+    Query(query): Query<Parameters>,
+) -> Response {
+    wait_for_change(&catalog, &query, |_| true).await;
+    let index = catalog.index();
+    let fleet = catalog.live.whole_fleet();
+    let groups = fleet.groups.iter().filter(|group| !group.gone);
+    let groups = groups.map(|group| (group.name.to_string(), json!([])));
+    with_index(index, &Value::Object(groups.collect()))
+}
+
+async fn own() -> Response {
+    as_json(
+        &json!({"Config": {"Datacenter": DATA_CENTRE, "NodeName": DATA_CENTRE, "Version": env!("CARGO_PKG_VERSION")}}),
+    )
+}
+
+/// Answers on another thread: going through a large fleet takes a while.
+async fn search(
+    catalog: Arc<Catalog>,
+    group: String,
+    list: impl FnOnce(&Overview<'_>, &str) -> Value + Send + 'static,
+) -> Response {
+    let found = threads::run_at_low_priority(&threads::SEARCHES, move || {
+        let (index, overview) = (catalog.index(), catalog.live.overview());
+        match overview.fleet.unread_list_of(&group) {
+            // After an error clients keep the instances that they know.
+            Some(list) => (StatusCode::SERVICE_UNAVAILABLE, format!("{list}\n")).into_response(),
+            None => with_index(index, &list(&overview, &group)),
+        }
+    });
+    found.await.unwrap_or_else(|error| {
+        (StatusCode::SERVICE_UNAVAILABLE, format!("{error}\n")).into_response()
+    })
+}
+
+fn members<'a>(
+    overview: &'a Overview<'_>,
+    group: &str,
+) -> impl Iterator<Item = SubjectReading<'a>> {
+    let fleet = &overview.fleet;
+    fleet
+        .iter()
+        .filter(move |(_, target)| *fleet.group_of(target).name == *group)
+        .filter_map(|(index, _)| overview.target(index))
+}
+
+/// A target as an instance of a service.
+struct Instance {
+    id: String,
+    node: String,
+    service: String,
+    address: String,
+    port: u16,
+    labels: HashMap<String, String>,
+}
+
+impl Instance {
+    fn new(fleet: &Fleet, target: &Target) -> Self {
+        let node = target.label().to_string();
+        let service = fleet.group_of(target).name.to_string();
+        let address = target.address.map(|at| at.ip().to_string());
+        let labels: HashMap<_, _> = label_texts(fleet.all_labels_of(target));
+        let port = labels.get("port").and_then(|port| port.parse().ok());
+        Self {
+            id: format!("{service}/{node}"),
+            node,
+            service,
+            address: address.unwrap_or_default(),
+            port: port.unwrap_or(0),
+            labels,
+        }
+    }
+
+    fn health_entry(&self, reading: &SubjectReading<'_>, status: &str) -> Value {
+        let Self {
+            id,
+            node,
+            service,
+            address,
+            port,
+            labels,
+        } = self;
+        json!({
+            "Node": {"ID": "", "Node": node, "Address": address, "Datacenter": DATA_CENTRE, "TaggedAddresses": {}, "Meta": {}},
+            "Service": {"ID": id, "Service": service, "Tags": [], "Address": address, "Port": port, "Meta": labels},
+            "Checks": [{
+                "Node": node,
+                "CheckID": "heartprobe",
+                "Name": "heartprobe",
+                "Status": status,
+                "Output": format!("{}: {}", reading.verdict.state().name(), reading.cause),
+                "ServiceID": id,
+                "ServiceName": service,
+            }],
+        })
+    }
+
+    fn catalog_entry(&self) -> Value {
+        json!({
+            "ID": "",
+            "Node": self.node,
+            "Address": self.address,
+            "Datacenter": DATA_CENTRE,
+            "TaggedAddresses": {},
+            "NodeMeta": {},
+            "ServiceID": self.id,
+            "ServiceName": self.service,
+            "ServiceAddress": self.address,
+            "ServicePort": self.port,
+            "ServiceTags": [],
+            "ServiceMeta": self.labels,
+        })
+    }
+}
+
+fn with_index(index: u64, body: &Value) -> Response {
+    // Client libraries parse all three headers.
+    let headers = [
+        ("x-consul-index", index.to_string()),
+        ("x-consul-knownleader", "true".to_owned()),
+        ("x-consul-lastcontact", "0".to_owned()),
+    ];
+    (headers, as_json(body)).into_response()
+}
+
+/// Waits for a new fleet or a change in a group after the `index` of the query, for as long as its `wait` says.
+async fn wait_for_change(catalog: &Catalog, query: &Parameters, concerns: impl Fn(&str) -> bool) {
+    let mut changes = catalog.live.whole_events().subscribe();
+    let generation = catalog.generation();
+    let known: Option<u64> = query.get("index").and_then(|index| index.parse().ok());
+    // After a restart the index begins again, so a client with a higher one is out of date.
+    if known != Some(catalog.index()) {
+        return;
+    }
+    let wait = query
+        .get("wait")
+        .and_then(|wait| duration::parse(wait).ok());
+    let change = async {
+        let mut polls = interval(FLEET_INTERVAL);
+        while catalog.generation() == generation {
+            tokio::select! {
+                _ = polls.tick() => {}
+                event = changes.recv() => match event {
+                    Ok(event) if !concerns(&event.subject.target().group) => {}
+                    Ok(_) | Err(RecvError::Lagged(_) | RecvError::Closed) => return,
+                },
+            }
+        }
+    };
+    let _ = timeout(wait.unwrap_or(WAIT).min(WAIT), change).await;
+}

@@ -1,0 +1,88 @@
+//! Reports the health of a target as an HTTP status code.
+
+use std::{cmp::Reverse, sync::Arc};
+
+use axum::{
+    Router,
+    extract::{Path, State as Shared},
+    http::StatusCode,
+    response::{IntoResponse, Response},
+    routing::get,
+};
+use heartprobe_fleet::TargetId;
+use heartprobe_live::{
+    events::Subject,
+    overview::{Overview, SubjectReading},
+    snapshot::Live,
+};
+use heartprobe_web::api::paging::PagingReport;
+use serde_json::json;
+
+use crate::api::{
+    consul,
+    health_status::{as_json, status},
+};
+
+/// Returns the pages that answer questions about health.
+pub fn router(live: Arc<Live>) -> Router {
+    Router::new()
+        .route("/health/{target}", get(health_by_name))
+        .route("/health/{group}/{target}", get(health))
+        .with_state(live.clone())
+        .merge(consul::router(live))
+}
+
+/// Reports on the target with this name. If several groups have it, the worst state counts.
+async fn health_by_name(Shared(live): Shared<Arc<Live>>, Path(name): Path<String>) -> Response {
+    let overview = live.overview();
+    let named = overview.fleet.named(&name).into_iter();
+    let named = named.filter_map(|index| overview.target(index));
+    let worst = named.min_by_key(|reading| Reverse(status(reading).0));
+    respond(&overview, worst.as_ref(), &name)
+}
+
+async fn health(
+    Shared(live): Shared<Arc<Live>>,
+    Path([group, target]): Path<[String; 2]>,
+) -> Response {
+    let name = format!("{group}/{target}");
+    let id = TargetId {
+        group: group.into(),
+        target: target.into(),
+    };
+    let overview = live.overview();
+    let id = overview.fleet.canonical_id(id);
+    respond(
+        &overview,
+        overview.find(&Subject::Target(id)).as_ref(),
+        &name,
+    )
+}
+
+/// Returns the response for a target, which may not exist.
+fn respond(overview: &Overview<'_>, found: Option<&SubjectReading<'_>>, name: &str) -> Response {
+    let Some(reading) = found else {
+        let unread = overview
+            .fleet
+            .unread
+            .first()
+            .map(|list| format!("; {list}"));
+        let text = format!("no such target: {name}{}\n", unread.unwrap_or_default());
+        return (StatusCode::NOT_FOUND, text).into_response();
+    };
+    let id = overview.fleet.id_of(reading.target);
+    let since = overview.time(reading.verdict.since());
+    let body = json!({
+        "group": id.group.to_string(),
+        "target": id.target.to_string(),
+        "state": reading.verdict.state().name(),
+        "since": humantime::format_rfc3339_millis(since).to_string(),
+        "cause": reading.cause.to_string(),
+        "maintenance": reading.maintenance.map(|window| &window.reason),
+        "paging": PagingReport::of(overview, reading.index),
+    });
+    (status(reading).0, as_json(&body)).into_response()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,480 @@
+//! Decides which messages a rule with `trigger: incidents` sends. They become orders, so they are retried, saved and replicated like
+//! those about hosts.
+//!
+//! A monitor that was cut off or paused listens to the others for 3 s before it sends a message
+//! about an incident. It sends no start or update for an incident that has ended meanwhile, and
+//! lists the incidents that it missed.
+
+use std::{
+    collections::{HashMap, HashSet},
+    time::{Duration, SystemTime},
+};
+
+use heartprobe_fleet::TargetId;
+use heartprobe_incidents::{Incident, IncidentKind, Severity};
+use heartprobe_live::{
+    events::Subject,
+    incidents::{Incidents, report::IncidentReport},
+    snapshot::Live,
+};
+use heartprobe_time::Moment;
+use heartprobe_verdicts::verdict::State;
+
+use crate::{
+    Action, ActionEvent, ActionPhase, ActionRule, MessageFormat, Orders,
+    orders::event::IncidentNotice,
+};
+
+/// How long the size of an incident must be steady before it is reported: when it has doubled, and when it has halved. An outage
+/// that recovers within the latter sends only its end.
+const GROWN: Duration = Duration::from_secs(5);
+const SHRUNK: Duration = Duration::from_mins(1);
+
+/// An incident that never stops changing is reported after this time.
+const LONGEST_WAIT: Duration = Duration::from_mins(2);
+
+/// How long an incident that was reported may be unknown here before it is taken for ended: a new leader may adopt it yet.
+const UNKNOWN: Duration = Duration::from_mins(1);
+
+/// Followers can open one incident twice. They agree on one of the two within this time.
+const RACE: Duration = Duration::from_secs(2);
+
+/// Returns the order for a message about an incident.
+pub fn incident_event(
+    rule: &str,
+    action: ActionPhase,
+    mut report: IncidentReport,
+    update: bool,
+) -> ActionEvent {
+    // The rule was removed, or the monitor has lost the incident.
+    if action == ActionPhase::End && report.until.is_none() {
+        report.summary += "; no longer reported here, although no recovery was seen";
+    }
+    let state = match report.kind {
+        _ if action == ActionPhase::End && !report.has_recovered() => State::Unknown,
+        _ if action == ActionPhase::End || report.is_of_restarts() => State::Up,
+        IncidentKind::Down
+        | IncidentKind::Job
+        | IncidentKind::Partition
+        | IncidentKind::Cluster => State::Dead,
+        IncidentKind::Zombie | IncidentKind::Service => State::Zombie,
+        IncidentKind::Slow => State::Overloaded,
+        IncidentKind::Loss
+        | IncidentKind::Mtu
+        | IncidentKind::Flapping
+        | IncidentKind::Disputed
+        | IncidentKind::Certificate => State::Critical,
+        IncidentKind::Unwatched | IncidentKind::Unknown => State::Unknown,
+    };
+    let event = ActionEvent::new(rule, action, &subject(&report.id), SystemTime::now());
+    ActionEvent {
+        labels: report.labels.clone(),
+        to: state.into(),
+        cause: report.summary.clone(),
+        since: report.since.clone(),
+        incident: Some(Box::new(IncidentNotice {
+            report,
+            update,
+            output: None,
+        })),
+        ..event
+    }
+}
+
+/// Adds the output of the failed run to a message about an open incident.
+pub fn add_output(event: &mut ActionEvent, live: &Live) {
+    let incidents = live.incidents.current();
+    if event.action == ActionPhase::Start
+        && let Some(notice) = &mut event.incident
+        && let Some(incident) = incidents.find(&notice.report.id)
+    {
+        let extensions = live.extensions.all();
+        notice.output = extensions
+            .iter()
+            .find_map(|extension| extension.output(&incident.headline));
+    }
+}
+
+/// Describes an incident for its next message. Releases up to 0.3.0 sent no wave. A later message
+/// must not add one, because Alertmanager would take it for another alert.
+fn next_report(incident: &Incident, orders: &Orders) -> IncidentReport {
+    let newest = orders.newest(&subject(&incident.headline.id));
+    let told = newest.and_then(|event| event.incident.as_ref());
+    IncidentReport {
+        wave: told.map_or(incident.headline.wave, |told| told.report.wave),
+        ..incident.into()
+    }
+}
+
+/// Returns the key of an incident's orders. No group has an empty name.
+pub fn subject(id: &str) -> Subject {
+    Subject::Target(TargetId {
+        group: "".into(),
+        target: id.into(),
+    })
+}
+
+/// A rule's observations of the incidents that it may report.
+#[derive(Debug, Default)]
+pub struct Notices {
+    open: HashMap<String, Watch>,
+    /// Since when reported incidents have been unknown.
+    unknown: HashMap<String, Moment>,
+}
+
+#[derive(Debug)]
+struct Watch {
+    first_seen: Moment,
+    affected: u32,
+    changed: Moment,
+    /// Since when the incident's size has differed enough from the last message for an update.
+    differs: Option<Moment>,
+}
+
+/// Returns whether a rule with these severities reports an incident.
+pub fn covers(rule: &ActionRule, severities: &[Severity], incident: &Incident) -> bool {
+    let (scope, headline) = (&rule.scope, &incident.headline);
+    // No host has failed, and a command may be a failover.
+    if headline.is_scaled_to_zero() && matches!(rule.action, Action::Command(_)) {
+        return false;
+    }
+    // A fault of the monitor concerns the hosts of every team. A command may be a failover,
+    // though, so it runs only for the hosts that it selects.
+    if headline.kind == IncidentKind::Unwatched
+        && incident.groups.is_empty()
+        && matches!(rule.action, Action::Webhook(_))
+    {
+        return severities.contains(&headline.severity);
+    }
+    severities.contains(&headline.severity)
+        && (scope.groups.is_empty()
+            || scope
+                .groups
+                .iter()
+                .any(|group| incident.groups.contains(&**group)))
+        && scope
+            .labels
+            .iter()
+            .all(|(name, value)| incident.values.contains(name, value))
+}
+
+impl Notices {
+    /// Notes that the incidents may be out of date at `now`, so that their figures have to be steady again before an update.
+    pub fn interrupt(&mut self, now: Moment) {
+        for watch in self.open.values_mut() {
+            (watch.changed, watch.differs) = (now, None);
+        }
+        self.unknown.clear();
+    }
+
+    /// Returns whether an incident stays open only to see whether the recovery lasts.
+    pub fn is_recovering(&self, id: &str) -> bool {
+        self.open.get(id).is_some_and(|watch| watch.affected == 0)
+    }
+
+    /// Returns the messages that are due at `now`, given the `orders` so far.
+    pub fn due(
+        &mut self,
+        rule: &ActionRule,
+        severities: &[Severity],
+        incidents: &Incidents,
+        orders: &Orders,
+        now: Moment,
+    ) -> Vec<ActionEvent> {
+        let has_passed =
+            |since: Moment, time: Duration| u128::from(now.since(since)) >= time.as_nanos();
+        let takes_updates = rule
+            .action
+            .format()
+            .is_none_or(MessageFormat::takes_updates);
+        let mut watches = std::mem::take(&mut self.open);
+        let (mut due, mut racing) = (Vec::new(), HashSet::new());
+        for incident in incidents
+            .open
+            .iter()
+            .filter(|incident| covers(rule, severities, incident))
+        {
+            let (id, affected) = (&incident.headline.id, incident.affected);
+            let mut watch = watches.remove(id).unwrap_or(Watch {
+                first_seen: now,
+                affected,
+                changed: now,
+                differs: None,
+            });
+            if std::mem::replace(&mut watch.affected, affected) != affected {
+                watch.changed = now;
+            }
+            let subject = subject(id);
+            let wait = rule
+                .wait
+                .max(RACE * u32::from(incident.headline.is_of_follower));
+            let update = match orders.newest(&subject) {
+                None if affected == 0 => None,
+                None if has_passed(watch.first_seen, wait) => Some(false),
+                None => {
+                    if rule.wait.is_zero() {
+                        racing.insert(incident.headline.scope_text());
+                    }
+                    None
+                }
+                Some(_) if orders.is_owed(&subject) => (affected > 0).then_some(false),
+                Some(ActionEvent {
+                    action: ActionPhase::Start,
+                    incident: Some(told),
+                    ..
+                }) => {
+                    let told = told.report.affected;
+                    let steady = if affected > told { GROWN } else { SHRUNK };
+                    let differs = affected >= 2 * told || affected > 0 && 2 * affected <= told;
+                    watch.differs = differs.then(|| watch.differs.unwrap_or(now));
+                    watch
+                        .differs
+                        .filter(|&since| {
+                            has_passed(watch.changed, steady) || has_passed(since, LONGEST_WAIT)
+                        })
+                        // To a receiver that refused the start, the incident is new.
+                        .map(|_| !orders.is_unheard(&subject))
+                        .filter(|&is_update| takes_updates || !is_update)
+                }
+                Some(_) => None,
+            };
+            due.extend(update.map(|update| {
+                incident_event(
+                    &rule.name,
+                    ActionPhase::Start,
+                    next_report(incident, orders),
+                    update,
+                )
+            }));
+            self.open.insert(id.clone(), watch);
+        }
+        let unknown = std::mem::take(&mut self.unknown);
+        for told in orders
+            .started()
+            .filter_map(|event| event.incident.as_deref())
+        {
+            let id = &told.report.id;
+            match incidents.find(id) {
+                Some(incident) if incident.headline.ended.is_none() => {}
+                // The page for the hosts that are still down goes first. Twins share their scope.
+                Some(ended)
+                    if ended
+                        .successors
+                        .iter()
+                        .any(|own| racing.contains(&own.scope)) => {}
+                Some(ended) => due.push(incident_event(
+                    &rule.name,
+                    ActionPhase::End,
+                    next_report(ended, orders),
+                    false,
+                )),
+                None => match unknown.get(id).copied().unwrap_or(now) {
+                    since if has_passed(since, UNKNOWN) => due.push(incident_event(
+                        &rule.name,
+                        ActionPhase::End,
+                        told.report.clone(),
+                        false,
+                    )),
+                    since => drop(self.unknown.insert(id.clone(), since)),
+                },
+            }
+        }
+        due
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use heartprobe_live::{incidents::IncidentBoard, testing::incident};
+
+    use super::*;
+
+    struct Trial {
+        rule: ActionRule,
+        board: IncidentBoard,
+        notices: Notices,
+        orders: Orders,
+        second: u64,
+    }
+
+    impl Trial {
+        fn new() -> Self {
+            let rule = ActionRule::pager("tell");
+            Self {
+                rule,
+                board: IncidentBoard::default(),
+                notices: Notices::default(),
+                orders: Orders::new(8, true),
+                second: 0,
+            }
+        }
+
+        /// Shows the incident with so many hosts.
+        fn show(&self, affected: u32) {
+            self.board.publish(
+                vec![
+                    Incident {
+                        affected,
+                        ..incident("a")
+                    }
+                    .into(),
+                ],
+                Vec::new(),
+            );
+        }
+
+        /// Returns the messages of the next seconds.
+        fn run(&mut self, seconds: u64) -> Vec<String> {
+            let mut messages = Vec::new();
+            for _ in 0..seconds {
+                self.second += 1;
+                let now = Moment(self.second * 1_000_000_000);
+                for event in self.notices.due(
+                    &self.rule,
+                    &[Severity::Critical],
+                    &self.board.current(),
+                    &self.orders,
+                    now,
+                ) {
+                    let notice = event.incident.as_ref().unwrap();
+                    messages.push(format!(
+                        "{} {}",
+                        if notice.update {
+                            "update"
+                        } else {
+                            event.action.name()
+                        },
+                        notice.report.affected
+                    ));
+                    self.orders.add(event, now);
+                }
+            }
+            messages
+        }
+    }
+
+    #[test]
+    fn incident_is_reported_when_it_opens_doubles_halves_and_ends() {
+        let mut trial = Trial::new();
+        for (affected, seconds, expected) in [
+            (20, 5, "start 20"),
+            (39, 300, ""),
+            (80, 10, "update 80"),
+            (30, 30, ""),
+            (0, 300, ""),
+            (40, 70, "update 40"),
+        ] {
+            trial.show(affected);
+            assert_eq!(trial.run(seconds).join(", "), expected);
+        }
+        let mut ended = Incident {
+            affected: 0,
+            ..incident("a")
+        };
+        ended.headline.ended = Some(1);
+        trial.board.publish(Vec::new(), vec![ended.into()]);
+        assert_eq!(trial.run(300), ["end 0"]);
+    }
+
+    #[test]
+    fn new_leader_neither_repeats_nor_ends_what_it_adopts_late() {
+        let mut trial = Trial::new();
+        trial.show(20);
+        trial.run(1);
+        (trial.board, trial.notices) = Default::default();
+        assert!(trial.run(30).is_empty());
+        trial.show(20);
+        assert!(trial.run(300).is_empty());
+        trial.board = IncidentBoard::default();
+        assert_eq!(trial.run(70), ["end 20"]);
+    }
+
+    #[test]
+    fn end_waits_for_the_page_of_a_followers_successor_but_not_for_the_rules_duration() {
+        let messages = |wait| {
+            let mut trial = Trial::new();
+            trial.rule.wait = Duration::from_secs(wait);
+            trial.show(20);
+            trial.run(20);
+            let (mut ended, mut next) = (incident("a"), incident("b"));
+            (ended.affected, ended.headline.ended) = (0, Some(1));
+            (next.affected, next.headline.is_of_follower) = (1, true);
+            ended.successors.push(heartprobe_incidents::Reference {
+                id: "twin-of-b".into(),
+                scope: next.headline.scope_text(),
+                kind: None,
+            });
+            trial.board.publish(vec![next.into()], vec![ended.into()]);
+            [trial.run(2).join(", "), trial.run(20).join(", ")]
+        };
+        assert_eq!(messages(0), ["", "start 1, end 0"]);
+        assert_eq!(messages(10), ["end 0", "start 1"]);
+    }
+
+    #[test]
+    fn end_has_the_wave_of_its_start() {
+        let mut trial = Trial::new();
+        let mut second = incident("a");
+        second.headline.wave = 1;
+        assert_eq!(next_report(&second, &trial.orders).wave, 1);
+        trial.show(20);
+        trial.run(1);
+        assert_eq!(next_report(&second, &trial.orders).wave, 0);
+    }
+
+    #[test]
+    fn narrowed_command_ignores_faults_of_the_monitor() {
+        let mut fault = incident("a");
+        fault.headline.kind = IncidentKind::Unwatched;
+        (fault.groups, fault.values) = Default::default();
+        let runs = |narrow: fn(&mut ActionRule)| {
+            let mut rule = ActionRule::pager("failover");
+            narrow(&mut rule);
+            covers(&rule, &Severity::ALL, &fault)
+        };
+        assert!(runs(|_| {}));
+        assert!(!runs(|rule| rule.scope.groups = vec!["web".into()]));
+        assert!(!runs(
+            |rule| rule.scope.labels = [("rack".into(), "r7".into())].into()
+        ));
+    }
+
+    #[test]
+    fn group_that_scales_to_zero_starts_no_command() {
+        use heartprobe_incidents::{Headline, IncidentScope, Rule};
+
+        for (hint, commands) in [("", 1), (Headline::SCALED_TO_ZERO, 0)] {
+            let (mut trial, mut page) = (Trial::new(), incident("a"));
+            page.headline = Headline {
+                scope: IncidentScope::Labels([("group".into(), "web".into())].into()),
+                rule: Rule::NoneUp,
+                total: 0,
+                cause: format!("no host is listed{hint}"),
+                ..page.headline
+            };
+            trial.board.publish(vec![page.into()], Vec::new());
+            assert_eq!(trial.run(30).len(), commands);
+        }
+    }
+
+    #[test]
+    fn rule_selects_by_group_label_and_duration() {
+        let with = |change: fn(&mut ActionRule)| {
+            let mut trial = Trial::new();
+            change(&mut trial.rule);
+            trial.show(20);
+            trial.run(30).len()
+        };
+        assert_eq!(with(|rule| rule.scope.groups = vec!["web".into()]), 1);
+        assert_eq!(with(|rule| rule.scope.groups = vec!["db".into()]), 0);
+        assert_eq!(
+            with(|rule| rule.scope.labels = [("rack".into(), "r7".into())].into()),
+            1
+        );
+        assert_eq!(
+            with(|rule| rule.scope.labels = [("rack".into(), "r8".into())].into()),
+            0
+        );
+        assert_eq!(with(|rule| rule.wait = Duration::from_mins(1)), 0);
+    }
+}

@@ -1,0 +1,190 @@
+//! Finds the targets and services that a rule with `trigger: verdicts` may act on.
+
+use heartprobe_fleet::{Fleet, ServiceId};
+use heartprobe_live::{
+    events::Subject,
+    overview::Overview,
+    parent_windows::{GRACE, ParentWindows, has_timed_window},
+};
+use heartprobe_time::Moment;
+use heartprobe_verdicts::verdict::State;
+use probe_common::index::{ServiceIndex, TargetIndex};
+
+use crate::{
+    ActionRule, Coverage, ReportedState,
+    decision::{observation::Observation, selection::Candidate},
+};
+
+/// A subject in a state that the rule acts on. It has no name, so that a poll can find and compare
+/// those of a dead site cheaply.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub struct Match {
+    index: SubjectIndex,
+    reason: ReportedState,
+    since: Moment,
+    /// Whether its own window or that of a parent covers it.
+    in_maintenance: bool,
+    /// See [`Observation::is_enough`].
+    pub is_observed: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum SubjectIndex {
+    Target(TargetIndex),
+    Service(ServiceIndex),
+}
+
+impl SubjectIndex {
+    fn subject(self, fleet: &Fleet) -> Option<Subject> {
+        Some(match self {
+            Self::Target(index) => Subject::Target(fleet.id_of(fleet.target(index)?)),
+            Self::Service(index) => {
+                let service = fleet.service(index)?;
+                Subject::Service(ServiceId {
+                    target: fleet.id_of(fleet.host_of(service)?),
+                    service: service.name.clone(),
+                })
+            }
+        })
+    }
+}
+
+/// The fleet as one rule sees it in one poll.
+pub struct RuleView<'a> {
+    pub rule: &'a ActionRule,
+    pub coverage: &'a Coverage,
+    pub overview: &'a Overview<'a>,
+    pub observation: &'a Observation,
+    pub now: Moment,
+}
+
+impl RuleView<'_> {
+    pub fn matches(&self) -> impl Iterator<Item = Match> {
+        let targets = (!self.coverage.targets.is_empty()).then(|| self.matching_targets());
+        targets
+            .into_iter()
+            .flatten()
+            .chain(self.matching_services())
+    }
+
+    fn matching_targets(&self) -> impl Iterator<Item = Match> {
+        let (rule, overview) = (self.rule, self.overview);
+        let lossy = if rule.states.contains(&ReportedState::Lossy) {
+            overview.lossy_targets()
+        } else {
+            Vec::new()
+        };
+        // No rule acts on the state `up`.
+        let mut targets = overview.other_than_up();
+        targets.extend(&lossy);
+        if rule.states.contains(&ReportedState::Maintenance) {
+            targets.extend(overview.maintenance.keys());
+        }
+        targets.sort();
+        targets.dedup();
+        let mut covered = self.coverage.targets.iter().peekable();
+        targets.retain(|index| {
+            while covered.next_if(|&next| next < index).is_some() {}
+            covered.peek() == Some(&index)
+        });
+        let parents = ParentWindows::of(overview);
+        targets.into_iter().filter_map(move |index| {
+            let verdict = overview.verdict(index);
+            let (state, is_lossy) = (verdict.state(), lossy.binary_search(&index).is_ok());
+            let in_maintenance = overview.maintenance.contains_key(&index);
+            Some(Match {
+                index: SubjectIndex::Target(index),
+                reason: rule.reason(state, is_lossy, in_maintenance)?,
+                since: verdict.since(),
+                in_maintenance: in_maintenance || self.waits_for_parent(&parents, index),
+                is_observed: self.observation.is_enough(index, None, state, self.now),
+            })
+        })
+    }
+
+    fn matching_services(&self) -> impl Iterator<Item = Match> {
+        let (overview, fleet) = (self.overview, &self.overview.fleet);
+        let windows = overview.own.live.maintenance.current();
+        let parents = ParentWindows::of(overview);
+        self.coverage.services.iter().filter_map(move |&index| {
+            let (verdict, service) = (overview.service_verdict(index), fleet.service(index)?);
+            let (state, target) = (verdict.state(), service.target);
+            // A known dead service stays so when something else fails on its host.
+            let mut own = windows
+                .iter()
+                .filter(|window| window.service() == Some(&service.name));
+            let in_maintenance = overview.maintenance.contains_key(&target)
+                || state == State::Dead
+                    && own.any(|window| {
+                        let host = fleet.host_of(service);
+                        host.is_some_and(|host| window.lists(fleet.key_of(host)))
+                    });
+            Some(Match {
+                index: SubjectIndex::Service(index),
+                reason: self.rule.reason(state, false, in_maintenance)?,
+                since: verdict.since(),
+                in_maintenance: in_maintenance || self.waits_for_parent(&parents, target),
+                is_observed: self
+                    .observation
+                    .is_enough(target, Some(service), state, self.now),
+            })
+        })
+    }
+
+    fn waits_for_parent(&self, parents: &ParentWindows, host: TargetIndex) -> bool {
+        !self.overview.maintenance.is_empty()
+            && (parents.cover(self.overview, host) || self.has_unsettled_ancestor(host))
+    }
+
+    /// A monitor that has just started has not seen the cut, but knows when the parent came back, or
+    /// fell silent for a second reboot.
+    fn has_unsettled_ancestor(&self, host: TargetIndex) -> bool {
+        let (overview, fleet) = (self.overview, &self.overview.fleet);
+        let parents = fleet
+            .target(host)
+            .map_or(&[][..], |own| fleet.parents(own.class));
+        parents.iter().flatten().any(|&parent| {
+            self.now < overview.verdict(parent).since() + GRACE
+                && has_timed_window(overview, parent)
+                || self.has_unsettled_ancestor(parent)
+        })
+    }
+
+    pub fn candidate(&self, found: &Match) -> Option<Candidate> {
+        // The selection remembers when it first saw a condition.
+        let since = if found.reason == ReportedState::Lossy {
+            self.now
+        } else {
+            found.since
+        };
+        Some(Candidate {
+            subject: found.index.subject(&self.overview.fleet)?,
+            since: (!self.rule.waits(found.in_maintenance)).then_some(since),
+            is_up: false,
+        })
+    }
+
+    /// An active subject that no longer matches stays a candidate while it is not up, flaps, or
+    /// may be in an unread list.
+    pub fn lingering(&self, subject: &Subject) -> Option<Candidate> {
+        let (fleet, group) = (&self.overview.fleet, &subject.target().group);
+        let candidate = |is_up| Candidate {
+            subject: subject.clone(),
+            since: None,
+            is_up,
+        };
+        let Some(known) = self.overview.find(subject) else {
+            return fleet.is_incomplete(group).then(|| candidate(false));
+        };
+        // A target that is no longer judged would never be seen to recover.
+        let is_covered = self.rule.scope.contains(fleet, known.target) && fleet.judges(known.index);
+        let is_up = known.verdict.state().is_up();
+        let recovery = self
+            .coverage
+            .groups
+            .get(group)
+            .map_or(0, |group| group.recovery);
+        (is_covered && (known.is_flapping || !is_up))
+            .then(|| candidate(is_up && self.now.since(known.verdict.since()) >= recovery))
+    }
+}

@@ -1,0 +1,163 @@
+//! How monitors tell each other what the leader's actions have done: by messages of the byte 253 and JSON.
+//!
+//! Releases up to 0.3.0 close the stream if such a message has a kind of incident that they do not
+//! know. Those orders travel as a [carried](carry) field, which these releases ignore.
+
+use futures_util::future::BoxFuture;
+use heartprobe_cluster::{
+    Membership, SILENCE,
+    ballot::Ballot,
+    json_message,
+    topic::{Announcer, Topic, TopicMessage, carry},
+};
+use heartprobe_incidents::Release;
+use heartprobe_live::maintenance::Maintenance;
+use heartprobe_time::Moment;
+use serde::{Deserialize, Serialize, de::IgnoredAny};
+use tokio::sync::watch;
+
+use crate::orders::shared_orders::{SharedOrders, TargetOrders};
+
+/// The first byte of such a message. No ballot begins with it.
+const ORDERS: u8 = 0xfd;
+
+#[derive(Serialize)]
+struct Carried<'a> {
+    orders: &'a TargetOrders,
+}
+
+#[derive(Deserialize)]
+struct Heard {
+    orders: Option<TargetOrders>,
+    /// Monitors do not announce their version, but only 0.3.0 and later send this field.
+    page_url: Option<IgnoredAny>,
+}
+
+/// What one stream has been told.
+struct AnnouncedOrders<'a> {
+    orders: &'a SharedOrders,
+    changes: watch::Receiver<u64>,
+    /// The number of the last change that was sent.
+    sent: u64,
+    /// The number of the receiver.
+    to: usize,
+    /// The release for which the changes were encoded.
+    release: Release,
+}
+
+impl Announcer for AnnouncedOrders<'_> {
+    fn news(&mut self, maintenance: &Maintenance) -> Vec<Vec<u8>> {
+        self.changes.mark_unchanged();
+        let release = self.orders.peers.of(self.to);
+        let mut changes = Vec::new();
+        if (self.release, release) == (Release::V0_2, Release::V0_3) {
+            changes = self.orders.changes(&mut 0);
+            changes.retain(|change| !change.orders.is_readable_by(Release::V0_2));
+        }
+        self.release = release;
+        changes.extend(self.orders.changes(&mut self.sent));
+        let messages = changes.iter().map(|change| match &*change.orders {
+            orders if orders.is_readable_by(release) => json_message::encode(ORDERS, orders),
+            orders => carry(maintenance, &Carried { orders }),
+        });
+        // Orders for a host with very many labels stay with their monitor.
+        messages
+            .filter(|message| message.len() <= Ballot::MOST_BYTES)
+            .collect()
+    }
+
+    fn changed(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async { drop(self.changes.changed().await) })
+    }
+}
+
+impl Topic for SharedOrders {
+    fn join(&self, Membership { members, rules, .. }: &Membership) {
+        self.share_among(members.len());
+        if members.len() > 1 && rules.quorum.size(rules.observers) == 1 {
+            self.wait_for_silence(SILENCE);
+        }
+    }
+
+    fn announcer(&self, to: usize) -> Box<dyn Announcer + '_> {
+        Box::new(AnnouncedOrders {
+            orders: self,
+            changes: self.follow(),
+            sent: 0,
+            to,
+            release: self.peers.of(to),
+        })
+    }
+
+    fn open_stream(&self, from: usize) {
+        self.peers.set(from, Release::V0_2);
+    }
+
+    fn hear(&self, message: &TopicMessage<'_>) -> Result<bool, serde_json::Error> {
+        if let Some(Heard { orders, page_url }) = message.carried() {
+            if page_url.is_some() {
+                self.peers.set(message.from, Release::V0_3);
+            }
+            if let Some(orders) = orders {
+                self.merge(orders);
+            }
+        }
+        let heard = json_message::decode(ORDERS, message.bytes).transpose()?;
+        Ok(heard.map(|heard| self.merge(heard)).is_some())
+    }
+
+    fn set_heard(&self, from: usize, until: Moment) {
+        if until == Moment(0) {
+            // The monitor may return with an older release.
+            self.peers.set(from, Release::V0_2);
+        }
+        Self::set_heard(self, from, until);
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use heartprobe_incidents::IncidentKind::{self, Certificate, Down, Unwatched};
+    use heartprobe_live::testing::incident;
+    use serde_json::json;
+
+    use super::*;
+    use crate::{ActionPhase, decision::notices::incident_event};
+
+    /// Returns the orders of the rule `page` for an incident.
+    pub fn orders(kind: IncidentKind) -> TargetOrders {
+        let mut incident = incident(kind.name());
+        incident.headline.kind = kind;
+        let newest = incident_event("page", ActionPhase::Start, (&incident).into(), false);
+        serde_json::from_value(json!({"newest": newest, "waiting": []})).unwrap()
+    }
+
+    #[test]
+    fn older_monitors_get_only_orders_that_they_can_parse() {
+        let (own, other) = (SharedOrders::default(), SharedOrders::default());
+        for kind in [Down, Certificate, Unwatched, IncidentKind::Unknown] {
+            own.merge(orders(kind));
+        }
+        let maintenance = Maintenance::default();
+        let plain = |announcer: &mut dyn Announcer| {
+            let mut ids = Vec::new();
+            for message in announcer.news(&maintenance) {
+                other
+                    .hear(&TopicMessage::parse(0, &message).unwrap())
+                    .unwrap();
+                let orders = json_message::decode::<TargetOrders>(ORDERS, &message);
+                ids.extend(orders.map(|orders| orders.unwrap().newest.target));
+            }
+            ids
+        };
+        let mut announcer = own.announcer(1);
+        assert_eq!(plain(&mut *announcer), ["down"]);
+        assert_eq!(other.of("page").len(), 3);
+
+        let url = carry(&maintenance, &json!({"page_url": "http://b"}));
+        own.hear(&TopicMessage::parse(1, &url).unwrap()).unwrap();
+        assert_eq!(plain(&mut *announcer), ["certificate"]);
+        own.open_stream(1);
+        assert_eq!(plain(&mut *own.announcer(1)), ["down"]);
+    }
+}
