@@ -1,6 +1,6 @@
 //! Rule 5: a group pages when too few of its hosts work.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use super::{
     DELIVERY, DETECTION, MINUTE, Promise, Violation,
@@ -144,13 +144,13 @@ fn check_min_up_page(truth: &Truth<'_>, alert: &Alert<'_>) -> Option<Violation> 
     })
 }
 
-/// Groups of one owner that are due together, and in the same way, share a page.
+/// More than three groups of one owner that are due together, and in the same way, share a page.
 fn check_sharing(truth: &Truth<'_>, alerts: &[Alert<'_>]) -> Option<Violation> {
-    let mut seen = BTreeSet::new();
+    let mut seen = BTreeMap::<_, u32>::new();
     let mut pages = alerts
         .iter()
         .filter(|own| own.is_about_a_group() && own.notice.total == 0);
-    let second = pages.find(|own| {
+    let fourth = pages.find(|own| {
         let notice = own.notice;
         let owner = notice
             .labels
@@ -160,11 +160,13 @@ fn check_sharing(truth: &Truth<'_>, alerts: &[Alert<'_>]) -> Option<Violation> {
             own.leaves_some_working(),
             notice.summary.contains("left healthy"),
         );
-        truth.is_calm(0..=own.written) && !seen.insert((own.written, owner, way))
+        let count = seen.entry((own.written, owner, way)).or_default();
+        *count += 1;
+        truth.is_calm(DETECTION..=own.written) && *count > 3
     })?;
-    Some(second.breaks(
+    Some(fourth.breaks(
         Promise::FewPages,
-        second.written,
+        fourth.written,
         "should share the page of another group",
     ))
 }
