@@ -58,7 +58,12 @@ groups:
     for list in ["web.json", "db.json"] {
         daemon.write(list, r#"[{"targets": ["198.19.101.1"]}]"#);
     }
-    receivers.expect_page("group=*: fewer hosts than min_up work in web and db");
+    let mut pages = receivers.next("firing", 2);
+    pages.sort();
+    assert!(
+        matches!(&pages[..], [db, web] if db.starts_with("group=db:") && web.starts_with("group=web:")),
+        "{pages:?}"
+    );
     assert_eq!([status(&[]), status(&["--group", "db"])], [2, 2]);
     daemon.write("db.json", pair);
     assert!(eventually(WITHIN, || status(&["--group", "db"]) == 0));

@@ -261,6 +261,18 @@ fn loss_in_an_elastic_group_counts_if_it_is_shared_or_leaves_too_few() {
 }
 
 #[test]
+fn up_to_three_short_groups_page_with_their_own_labels() {
+    let mut trial = Trial::new(&in_groups(40, 20, Some(2)));
+    trial.kill([0, 2, 4], MINUTE);
+    let opened = trial.run_until(DAY).opened.iter();
+    let mut groups: Vec<_> = opened
+        .map(|(_, own)| &*own.headline.labels["group"])
+        .collect();
+    groups.sort_unstable();
+    assert_eq!(groups, ["g0", "g1", "g2"]);
+}
+
+#[test]
 fn max_open_limits_the_pages_of_groups() {
     let settings = IncidentSettings {
         max_open: 3,
@@ -282,25 +294,25 @@ fn max_open_limits_the_pages_of_groups() {
 
 #[test]
 fn groups_that_left_healthy_share_no_page_with_one_that_failed() {
-    let fleet = with_incident_after(&in_groups(40, 4, None), 5 * MINUTE);
+    let fleet = with_incident_after(&in_groups(60, 6, None), 5 * MINUTE);
     let mut trial = Trial::new(&fleet);
     trial.kill([0], MINUTE);
     trial
         .run_until(2 * MINUTE)
         .replay
-        .set_fleet(&without(&fleet, 0..30));
+        .set_fleet(&without(&fleet, 0..50));
     let opened = trial.run_until(DAY).opened.iter();
     let opened: Vec<_> = opened
         .map(|(_, own)| (own.groups.len(), own.headline.is_scaled_to_zero()))
         .collect();
-    assert_eq!(opened, [(1, false), (2, true)]);
+    assert_eq!(opened, [(1, false), (4, true)]);
 }
 
 #[test]
 fn shared_page_continues_after_a_restart_and_covers_no_group_after_a_rollback() {
     let mut world = World::new(in_groups(40, 20, Some(2)), 1);
     world.run(30);
-    world.kill([0, 2, 4]);
+    world.kill([0, 2, 4, 6]);
     world.run(40);
     let saved = serde_json::to_value(world.monitors[0].tracker.save()).unwrap();
     assert_eq!(
@@ -310,7 +322,7 @@ fn shared_page_continues_after_a_restart_and_covers_no_group_after_a_rollback() 
     world.restart(0, true);
     world.run(40);
     assert_eq!(world.paged(), ["group=*"]);
-    assert_eq!(world.monitors[0].tracker.open()[0].groups.len(), 3);
+    assert_eq!(world.monitors[0].tracker.open()[0].groups.len(), 4);
 }
 
 #[test]

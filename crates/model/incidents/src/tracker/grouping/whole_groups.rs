@@ -8,7 +8,7 @@ use std::{
 use foldhash::HashMap;
 use probe_common::index::TargetIndex;
 
-use super::Placement;
+use super::{Placement, limit};
 use crate::{
     Headline, IncidentKind, IncidentScope, Rule,
     tracker::{
@@ -25,8 +25,11 @@ use crate::{
     },
 };
 
-/// Groups share a page if they lack hosts in the same way. By rule 4, the due groups take the
-/// others along, unless those would notify somebody else too early.
+/// Up to this many groups of one owner page separately, so that routes by `group` get their pages.
+const MAX_SEPARATE: usize = 3;
+
+/// Many groups share a page if they lack hosts in the same way. By rule 4, the due groups take
+/// the others along, unless those would notify somebody else too early.
 pub fn decide(facts: &Facts<'_>, short: &[&Shortage]) -> Vec<Decision> {
     let mut listed: HashMap<_, _> = short
         .iter()
@@ -67,7 +70,33 @@ pub fn decide(facts: &Facts<'_>, short: &[&Shortage]) -> Vec<Decision> {
         groups,
         ..Decision::new(Rule::MinUp, &Topic::DOWN, scope.clone(), Vec::new())
     };
-    pages.into_values().map(decide).collect()
+    let pages = pages.into_values().flat_map(|groups| divide(facts, groups));
+    pages.map(decide).collect()
+}
+
+/// Takes the groups of each owner who has only a few out of a shared page. Each of these pages
+/// alone, once it is due.
+fn divide(facts: &Facts<'_>, groups: Vec<ShortGroup>) -> Vec<Vec<ShortGroup>> {
+    if !limit::has_room(facts.step, facts.open, facts.clock, false) {
+        return vec![groups];
+    }
+    let mut by_owner = BTreeMap::<_, BTreeSet<_>>::new();
+    for own in &groups {
+        by_owner
+            .entry(own.recipient.owner.clone())
+            .or_default()
+            .insert(own.key);
+    }
+    let (shared, mut separate): (Vec<_>, Vec<_>) = groups
+        .into_iter()
+        .partition(|own| by_owner[&own.recipient.owner].len() > MAX_SEPARATE);
+    separate.retain(|own| facts.groups.short[&own.key].is_due(facts.now));
+    let pages = separate
+        .chunk_by(|one, other| one.key == other.key)
+        .map(<[_]>::to_vec);
+    pages
+        .chain((!shared.is_empty()).then_some(shared))
+        .collect()
 }
 
 /// Returns whether the hosts of a group all left healthy. Discovery may drop the hosts of one
