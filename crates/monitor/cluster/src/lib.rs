@@ -29,6 +29,7 @@ mod isolation;
 pub mod json_message;
 pub mod leader;
 pub mod list_differences;
+pub mod lost_votes;
 mod maintenance;
 pub mod members;
 pub mod metrics;

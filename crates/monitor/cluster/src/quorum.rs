@@ -130,7 +130,6 @@ impl VoteCount {
     }
 
     /// Returns how many monitors are heard.
-    #[cfg(test)]
     pub fn heard(self) -> u8 {
         self.heard
     }

@@ -13,6 +13,7 @@ use heartprobe_cluster::{
     by_number::ByNumber,
     evidence::EvidenceBoard,
     fleet_digest::FleetDigest,
+    lost_votes::LostVotes,
     members::{MemberSet, Members},
     metrics::ClusterMetrics,
     quorum::{HeldState, VoteCount},
@@ -66,6 +67,7 @@ pub struct ClusterVerdicts {
     causes: HashMap<u32, Cause>,
     evidence: Arc<EvidenceBoard>,
     vetoes: Arc<VetoBoard>,
+    lost_votes: Arc<LostVotes>,
     matched_names: MatchedNames,
     /// The opinions that [may be about another host](names). Their vote is `pending`.
     withheld: HashMap<u32, (State, Cause)>,
@@ -150,6 +152,7 @@ impl ClusterVerdicts {
             causes: HashMap::new(),
             evidence,
             vetoes: live.extensions.board(),
+            lost_votes: live.extensions.board(),
             matched_names: MatchedNames::new(live),
             withheld: HashMap::new(),
             joining: Some(clock::monotonic() + JOIN_TIME),
@@ -222,6 +225,14 @@ impl ClusterVerdicts {
             .retain(|&number, _| self.agreement.key(number).is_some());
         self.vetoes
             .retain(|key| fleet.whole().find_key(key).is_some());
+        // A subject of another shard matters for as long as some monitor misses it.
+        self.lost_votes.retain(|key| {
+            self.find(key).is_some()
+                || self
+                    .votes_elsewhere(key, now)
+                    .iter()
+                    .any(|(_, state)| !state.is_up())
+        });
         self.withheld
             .retain(|&number, _| self.agreement.key(number).is_some());
         self.matched_names.set_fleet(fleet.clone());
@@ -418,8 +429,15 @@ impl ClusterVerdicts {
         let own_cause = || self.causes.get(&number).cloned();
         let is_service = number as usize >= self.first_service;
         let (state, cause) = self.conclude(opinions, is_service, before, own, own_cause);
-        if !is_service && let Some(key) = self.agreement.key(number) {
-            self.note_veto(key, opinions, before, now);
+        if let Some(key) = self.agreement.key(number) {
+            // A vote that this monitor has only inherited must not take the place of a lost one.
+            let others = self
+                .is_inherited(number)
+                .then(|| self.agreement.opinions_elsewhere(key, now));
+            self.lost_votes.follow(key, others.unwrap_or(opinions), now);
+            if !is_service {
+                self.note_veto(key, opinions, before, now);
+            }
         }
         (state, cause, !is_service && opinions.differ())
     }
@@ -451,6 +469,7 @@ impl ClusterVerdicts {
         now: Moment,
     ) -> (State, Cause) {
         let opinions = self.agreement.opinions_elsewhere(key, now).counted(before);
+        self.lost_votes.follow(key, opinions, now);
         if !is_service {
             self.note_veto(key, opinions, before, now);
         }
