@@ -1,8 +1,22 @@
 //! Decides whether a rule may act, and on which hosts or incidents.
+//!
+//! **Whether a command runs** is decided in [`conditions`]. The other modules supply its facts, or
+//! apply to all actions alike:
+//!
+//! | Module | Question |
+//! | --- | --- |
+//! | [`permission`] | Is this monitor fit, and is it the one that acts? |
+//! | [`coverage`] | Which hosts does the rule select? |
+//! | [`observation`], [`parent_returns`] | How fresh is a verdict, and what has just changed? |
+//! | [`selection`] | Which hosts fit within `for`, `at_most` and `per_minute`? |
+//! | [`handover`] | Which incidents have taken over the hosts of another? |
+//! | [`notices`] | Which message about an incident is due? |
 
+pub mod conditions;
 pub mod coverage;
+pub mod handover;
 pub mod notices;
 pub mod observation;
+pub mod parent_returns;
 pub mod permission;
-pub mod reasons;
 pub mod selection;

@@ -3,6 +3,7 @@
 //! It reads the current state, so it misses no lasting change, however late it runs. Events only supply the previous state.
 
 mod dispatch;
+mod evidence;
 pub mod runner;
 pub mod watchdog;
 
@@ -38,6 +39,7 @@ use crate::{
     Action, ActionRule, ActionRules, ActionStorage, DeliveryError, Trigger, Webhook,
     decision::{
         observation::Observation,
+        parent_returns::ParentReturns,
         permission::{Fitness, Mandate, Permission},
     },
     director::runner::{Origins, RuleRunner},
@@ -109,6 +111,7 @@ pub struct Director {
     origins: Origins,
     /// For rules that steer, and for those that [notify](ActionRule::notifies). Lateness interrupts only the first.
     observations: [Observation; 2],
+    parent_returns: ParentReturns,
     /// When the observations last followed the dead hosts.
     followed_dead: Moment,
     /// The monitor's fitness at the last poll.
@@ -138,7 +141,8 @@ impl Director {
         notices: mpsc::Sender<FinishedDelivery>,
     ) -> std::io::Result<Self> {
         let release = options.live.incidents.readable_by.get().copied();
-        let observations = [(); 2].map(|()| Observation::new(options.live.extensions.board()));
+        let boards = &options.live.extensions;
+        let observations = [(); 2].map(|()| Observation::new(boards.board(), boards.board()));
         Ok(Self {
             metrics: Arc::new(ActionMetrics::new(&options.metrics)),
             storage: ActionStorage::open(&options.folder, options.live.maintenance.clone())?
@@ -155,6 +159,7 @@ impl Director {
             last_runner_number: 0,
             origins: HashMap::new(),
             observations,
+            parent_returns: ParentReturns::default(),
             followed_dead: Moment(0),
             fitness: Fitness::Blind,
             leaderless: None,
@@ -304,6 +309,9 @@ impl Director {
         if !is_ready || live.whole_fleet().groups.is_empty() {
             return;
         }
+        let sequence = live.whole_events().sequence();
+        let overview = live.overview();
+        self.follow_parents(&overview, now);
         let is_held = self.storage.is_held();
         self.log_hold(is_held);
         self.report_paging();
@@ -317,8 +325,6 @@ impl Director {
             self.start_orders(None, now);
             return;
         }
-        let sequence = live.whole_events().sequence();
-        let overview = live.overview();
         if sequence != self.last_poll.0
             || Duration::from_nanos(now - self.last_poll.1) >= RULE_INTERVAL
         {
@@ -348,45 +354,8 @@ impl Director {
         }
     }
 
-    /// Shows the observations how this monitor's own pings to dead hosts fare.
-    fn follow_dead(&mut self, live: &Live, now: Moment) {
-        let reads_verdicts = |runner: &RuleRunner| runner.rule.trigger == Trigger::Verdicts;
-        if now < self.followed_dead + RULE_INTERVAL || !self.runners.iter().any(reads_verdicts) {
-            return;
-        }
-        self.followed_dead = now;
-        let overview = live.overview();
-        let fleet = &overview.fleet;
-        let dead = overview.not_up().into_iter().filter_map(|index| {
-            let own = if overview.is_shared() {
-                overview
-                    .own
-                    .fleet
-                    .find_key(fleet.key_of(fleet.target(index)?))?
-            } else {
-                index
-            };
-            let pings = live.observed.target_states.get(own);
-            [pings.state, overview.verdict(index).state()]
-                .contains(&State::Dead)
-                .then_some((index, pings))
-        });
-        let dead: Vec<_> = dead.collect();
-        let [steering, notifying] = &mut self.observations;
-        steering.follow(fleet, now);
-        steering.follow_dead(&dead, now);
-        notifying.follow(fleet, now);
-        notifying.copy_dead(steering);
-        if self.shared_orders.are_shared() {
-            steering.share_stale(now);
-        }
-    }
-
     /// Has each rule decide at `now`.
     fn evaluate(&mut self, live: &Live, overview: &Overview<'_>, now: Moment) {
-        for observation in &mut self.observations {
-            observation.follow(&overview.fleet, now);
-        }
         let (mandate, mut has_new_start) = (self.mandate(), false);
         for runner in &mut self.runners {
             let rule = runner.rule.clone();

@@ -1,5 +1,6 @@
 //! What is to be done for each target: retried until it succeeds or is refused, and in order for each target. Pure.
 
+mod continued;
 pub mod delivery;
 pub mod event;
 pub mod pace;

@@ -50,6 +50,7 @@ use self::{
     values::{Clock, START},
 };
 pub use self::{
+    due::shortages::Lack,
     saved::SavedIncidents,
     values::{Changes, Role, Step},
 };

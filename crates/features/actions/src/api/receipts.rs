@@ -13,7 +13,7 @@ use heartprobe_live::{
 
 use crate::{
     ActionPhase, ActionRule, ActionRules, Trigger,
-    decision::notices::{covers, subject},
+    decision::notices::subject,
     orders::shared_orders::{ReceiverId, SharedOrders, TargetOrders},
 };
 
@@ -42,11 +42,17 @@ impl Receipts {
         let (Trigger::Incidents(severities), false) = (&rule.trigger, rule.dry_run) else {
             return None;
         };
-        let state = match self.orders.get(&rule.name, subject(&incident.headline.id)) {
+        let id = self
+            .orders
+            .continued
+            .origin(&rule.name, &incident.headline.id);
+        let state = match self.orders.get(&rule.name, subject(&id)) {
             Some(orders) if orders.newest.action == ActionPhase::Start => state_of_start(&orders),
             // Another monitor has seen the end first.
             Some(orders) if orders.is_final() => return None,
-            _ => covers(rule, severities, incident).then_some(DeliveryState::Pending)?,
+            _ => rule
+                .covers(severities, incident)
+                .then_some(DeliveryState::Pending)?,
         };
         let is_held = state == DeliveryState::Pending && self.maintenance.hold().is_held;
         Some(if is_held { DeliveryState::Held } else { state })

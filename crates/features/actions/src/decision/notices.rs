@@ -20,9 +20,9 @@ use heartprobe_live::{
 use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::State;
 
+use super::handover::Handovers;
 use crate::{
-    Action, ActionEvent, ActionPhase, ActionRule, MessageFormat, Orders,
-    orders::event::IncidentNotice,
+    ActionEvent, ActionPhase, ActionRule, MessageFormat, Orders, orders::event::IncidentNotice,
 };
 
 /// How long the size of an incident must be steady before it is reported: when it has doubled, and when it has halved. An outage
@@ -34,7 +34,7 @@ const SHRUNK: Duration = Duration::from_mins(1);
 const LONGEST_WAIT: Duration = Duration::from_mins(2);
 
 /// How long an incident that was reported may be unknown here before it is taken for ended: a new leader may adopt it yet.
-const UNKNOWN: Duration = Duration::from_mins(1);
+pub const UNKNOWN: Duration = Duration::from_mins(1);
 
 /// Followers can open one incident twice. They agree on one of the two within this time.
 const RACE: Duration = Duration::from_secs(2);
@@ -117,6 +117,7 @@ pub fn subject(id: &str) -> Subject {
 /// A rule's observations of the incidents that it may report.
 #[derive(Debug, Default)]
 pub struct Notices {
+    pub handovers: Handovers,
     open: HashMap<String, Watch>,
     /// Since when reported incidents have been unknown.
     unknown: HashMap<String, Moment>,
@@ -131,33 +132,6 @@ struct Watch {
     differs: Option<Moment>,
 }
 
-/// Returns whether a rule with these severities reports an incident.
-pub fn covers(rule: &ActionRule, severities: &[Severity], incident: &Incident) -> bool {
-    let (scope, headline) = (&rule.scope, &incident.headline);
-    // No host has failed, and a command may be a failover.
-    if headline.is_scaled_to_zero() && matches!(rule.action, Action::Command(_)) {
-        return false;
-    }
-    // A fault of the monitor concerns the hosts of every team. A command may be a failover,
-    // though, so it runs only for the hosts that it selects.
-    if headline.kind == IncidentKind::Unwatched
-        && incident.groups.is_empty()
-        && matches!(rule.action, Action::Webhook(_))
-    {
-        return severities.contains(&headline.severity);
-    }
-    severities.contains(&headline.severity)
-        && (scope.groups.is_empty()
-            || scope
-                .groups
-                .iter()
-                .any(|group| incident.groups.contains(&**group)))
-        && scope
-            .labels
-            .iter()
-            .all(|(name, value)| incident.values.contains(name, value))
-}
-
 impl Notices {
     /// Notes that the incidents may be out of date at `now`, so that their figures have to be steady again before an update.
     pub fn interrupt(&mut self, now: Moment) {
@@ -169,7 +143,8 @@ impl Notices {
 
     /// Returns whether an incident stays open only to see whether the recovery lasts.
     pub fn is_recovering(&self, id: &str) -> bool {
-        self.open.get(id).is_some_and(|watch| watch.affected == 0)
+        let own = self.open.get(id).map(|watch| watch.affected);
+        own.max(self.handovers.affected(id)) == Some(0)
     }
 
     /// Returns the messages that are due at `now`, given the `orders` so far.
@@ -192,7 +167,7 @@ impl Notices {
         for incident in incidents
             .open
             .iter()
-            .filter(|incident| covers(rule, severities, incident))
+            .filter(|incident| rule.covers(severities, incident))
         {
             let (id, affected) = (&incident.headline.id, incident.affected);
             let mut watch = watches.remove(id).unwrap_or(Watch {
@@ -209,7 +184,7 @@ impl Notices {
                 .wait
                 .max(RACE * u32::from(incident.headline.is_of_follower));
             let update = match orders.newest(&subject) {
-                None if affected == 0 => None,
+                None if affected == 0 || self.handovers.continued().contains_key(id) => None,
                 None if has_passed(watch.first_seen, wait) => Some(false),
                 None => {
                     if rule.wait.is_zero() {
@@ -225,7 +200,7 @@ impl Notices {
                 }) => {
                     let told = told.report.affected;
                     let steady = if affected > told { GROWN } else { SHRUNK };
-                    let differs = affected >= 2 * told || affected > 0 && 2 * affected <= told;
+                    let differs = rule.needs_update(told, affected);
                     watch.differs = differs.then(|| watch.differs.unwrap_or(now));
                     watch
                         .differs
@@ -248,13 +223,27 @@ impl Notices {
             }));
             self.open.insert(id.clone(), watch);
         }
-        let unknown = std::mem::take(&mut self.unknown);
+        due.extend(self.ends(rule, incidents, orders, &racing, now));
+        due
+    }
+
+    /// Returns the ends that are due. `racing` has the scopes whose first message is about to go.
+    fn ends(
+        &mut self,
+        rule: &ActionRule,
+        incidents: &Incidents,
+        orders: &Orders,
+        racing: &HashSet<String>,
+        now: Moment,
+    ) -> Vec<ActionEvent> {
+        let (unknown, mut due) = (std::mem::take(&mut self.unknown), Vec::new());
         for told in orders
             .started()
             .filter_map(|event| event.incident.as_deref())
         {
             let id = &told.report.id;
-            match incidents.find(id) {
+            match self.handovers.find(incidents, id) {
+                _ if self.handovers.affected(id).is_some() => {}
                 Some(incident) if incident.headline.ended.is_none() => {}
                 // The page for the hosts that are still down goes first. Twins share their scope.
                 Some(ended)
@@ -265,11 +254,11 @@ impl Notices {
                 Some(ended) => due.push(incident_event(
                     &rule.name,
                     ActionPhase::End,
-                    next_report(ended, orders),
+                    self.handovers.conclude(next_report(ended, orders)),
                     false,
                 )),
                 None => match unknown.get(id).copied().unwrap_or(now) {
-                    since if has_passed(since, UNKNOWN) => due.push(incident_event(
+                    since if now >= since + UNKNOWN => due.push(incident_event(
                         &rule.name,
                         ActionPhase::End,
                         told.report.clone(),
@@ -430,7 +419,7 @@ mod tests {
         let runs = |narrow: fn(&mut ActionRule)| {
             let mut rule = ActionRule::pager("failover");
             narrow(&mut rule);
-            covers(&rule, &Severity::ALL, &fault)
+            rule.covers(&Severity::ALL, &fault)
         };
         assert!(runs(|_| {}));
         assert!(!runs(|rule| rule.scope.groups = vec!["web".into()]));
@@ -440,11 +429,16 @@ mod tests {
     }
 
     #[test]
-    fn group_that_scales_to_zero_starts_no_command() {
+    fn group_that_scales_to_zero_starts_a_pager_but_no_failover() {
         use heartprobe_incidents::{Headline, IncidentScope, Rule};
 
-        for (hint, commands) in [("", 1), (Headline::SCALED_TO_ZERO, 0)] {
+        for (hint, group, commands) in [
+            ("", Some("web"), 1),
+            (Headline::SCALED_TO_ZERO, Some("web"), 0),
+            (Headline::SCALED_TO_ZERO, None, 1),
+        ] {
             let (mut trial, mut page) = (Trial::new(), incident("a"));
+            trial.rule.scope.groups.extend(group.map(Box::from));
             page.headline = Headline {
                 scope: IncidentScope::Labels([("group".into(), "web".into())].into()),
                 rule: Rule::NoneUp,

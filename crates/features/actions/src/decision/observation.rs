@@ -6,7 +6,7 @@
 
 use std::{cell::Cell, collections::HashMap, sync::Arc, time::Duration};
 
-use heartprobe_cluster::stale_votes::StaleVotes;
+use heartprobe_cluster::{lost_votes::LostVotes, stale_votes::StaleVotes};
 use heartprobe_fleet::{Class, Fleet, Service};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::{
@@ -36,6 +36,9 @@ pub struct Observation {
     /// The position in `dead` after the last host that was found.
     cursor: Cell<usize>,
     stale_votes: Arc<StaleVotes>,
+    lost_votes: Arc<LostVotes>,
+    /// By class, when an ancestor last returned.
+    returns: Arc<[Option<Moment>]>,
 }
 
 /// A dead host stays dead while its link is down, but its count of missed pings stands still.
@@ -59,9 +62,10 @@ impl DeadHost {
 }
 
 impl Observation {
-    pub fn new(stale_votes: Arc<StaleVotes>) -> Self {
+    pub fn new(stale_votes: Arc<StaleVotes>, lost_votes: Arc<LostVotes>) -> Self {
         Self {
             stale_votes,
+            lost_votes,
             ..Self::default()
         }
     }
@@ -135,6 +139,21 @@ impl Observation {
     /// Takes the dead hosts from an observation that follows them.
     pub fn copy_dead(&mut self, other: &Self) {
         self.dead = other.dead.clone();
+    }
+
+    /// Takes the last return of an ancestor of each class.
+    pub fn set_returns(&mut self, returns: Arc<[Option<Moment>]>) {
+        self.returns = returns;
+    }
+
+    /// Returns when an ancestor of a host last returned, or when the cluster lost the last monitor
+    /// that reached the host or its service.
+    pub fn last_disturbance(&self, host: TargetIndex, service: Option<&Service>) -> Option<Moment> {
+        let (fleet, target) = (&self.fleet, self.fleet.target(host)?);
+        let key =
+            || service.map_or_else(|| Some(fleet.key_of(target)), |own| fleet.service_key(own));
+        let returned = self.returns.get(target.class.get()).copied().flatten();
+        returned.max(self.lost_votes.last_loss(key))
     }
 
     /// Rules ask for the hosts in ascending order, which spares most searches.

@@ -297,10 +297,21 @@ impl RuleRunner {
             self.notices.interrupt(now);
             return 0;
         }
-        let board = &live.incidents;
+        let (board, incidents) = (&live.incidents, live.incidents.current());
+        let (handovers, fleet) = (&mut self.notices.handovers, live.whole_fleet());
+        handovers.follow(
+            &self.rule,
+            severities,
+            &incidents,
+            &self.orders,
+            &fleet,
+            now,
+        );
+        self.journal
+            .show_continued(&self.rule, handovers.continued());
         let mut due = self
             .notices
-            .due(&self.rule, severities, &board.current(), &self.orders, now);
+            .due(&self.rule, severities, &incidents, &self.orders, now);
         // The tracker may lack an incident's hosts, or may not have taken in its end yet.
         due.retain(|event| match event.action {
             ActionPhase::Start => {
@@ -321,9 +332,8 @@ impl RuleRunner {
             }
             let subject = event.subject();
             if event.action == ActionPhase::End && event.to == State::Up.into() {
-                self.orders.cancel_starts(&subject, |orders| {
-                    recovery_cancels_start(&self.rule, orders)
-                });
+                self.orders
+                    .cancel_starts(&subject, |orders| self.rule.recovery_cancels_start(orders));
             }
             let mut writer = OrderWriter::new(&self.rule, &mut self.orders, now);
             writer.add(event);
@@ -400,7 +410,7 @@ impl RuleRunner {
         let may_start = |orders: &TargetOrders| {
             let is_needless = self.notices.is_recovering(&orders.newest.target)
                 && orders.newest.action == ActionPhase::Start
-                && recovery_cancels_start(rule, orders);
+                && rule.recovery_cancels_start(orders);
             (!self.is_cut_off || is_about_quorum(&orders.newest))
                 && !is_needless
                 && (leads || self.backup.may_send(orders, now))
@@ -462,14 +472,6 @@ impl RuleRunner {
         self.share(now);
         fates
     }
-}
-
-/// Returns whether a start must not follow the recovery of its incident. A command may restart the
-/// hosts. A webhook still gets its first message, and Alertmanager needs the repetitions.
-fn recovery_cancels_start(rule: &ActionRule, orders: &TargetOrders) -> bool {
-    rule.action.webhook().is_none()
-        || orders.accepted_by.is_none_or(ReceiverId::is_real)
-            && rule.action.format() != Some(&MessageFormat::Alertmanager)
 }
 
 fn is_about_quorum(event: &ActionEvent) -> bool {

@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
 use crate::orders::{
+    continued::ContinuedIncidents,
     event::{ActionEvent, ActionPhase},
     peer_releases::PeerReleases,
 };
@@ -145,6 +146,7 @@ pub struct SharedOrders {
     /// The number of the last change.
     last: watch::Sender<u64>,
     pub(crate) peers: PeerReleases,
+    pub(crate) continued: ContinuedIncidents,
 }
 
 #[derive(Debug, Default)]
@@ -178,6 +180,7 @@ impl Default for SharedOrders {
             known: Mutex::default(),
             last: watch::Sender::default(),
             peers: PeerReleases::default(),
+            continued: ContinuedIncidents::default(),
         }
     }
 }

@@ -1,11 +1,7 @@
 //! Finds the targets and services that a rule with `trigger: verdicts` may act on.
 
 use heartprobe_fleet::{Fleet, ServiceId};
-use heartprobe_live::{
-    events::Subject,
-    overview::Overview,
-    parent_windows::{GRACE, ParentWindows, has_timed_window},
-};
+use heartprobe_live::{events::Subject, overview::Overview, parent_windows::ParentWindows};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::State;
 use probe_common::index::{ServiceIndex, TargetIndex};
@@ -24,8 +20,8 @@ pub struct Match {
     since: Moment,
     /// Whether its own window or that of a parent covers it.
     in_maintenance: bool,
-    /// See [`Observation::is_enough`].
-    pub is_observed: bool,
+    /// See [`ActionRule::has_evidence`].
+    pub has_evidence: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -96,8 +92,8 @@ impl RuleView<'_> {
                 index: SubjectIndex::Target(index),
                 reason: rule.reason(state, is_lossy, in_maintenance)?,
                 since: verdict.since(),
-                in_maintenance: in_maintenance || self.waits_for_parent(&parents, index),
-                is_observed: self.observation.is_enough(index, None, state, self.now),
+                in_maintenance: in_maintenance || parents.cover(overview, index),
+                has_evidence: rule.has_evidence(self.observation, (index, None), state, self.now),
             })
         })
     }
@@ -123,30 +119,14 @@ impl RuleView<'_> {
                 index: SubjectIndex::Service(index),
                 reason: self.rule.reason(state, false, in_maintenance)?,
                 since: verdict.since(),
-                in_maintenance: in_maintenance || self.waits_for_parent(&parents, target),
-                is_observed: self
-                    .observation
-                    .is_enough(target, Some(service), state, self.now),
+                in_maintenance: in_maintenance || parents.cover(overview, target),
+                has_evidence: self.rule.has_evidence(
+                    self.observation,
+                    (target, Some(service)),
+                    state,
+                    self.now,
+                ),
             })
-        })
-    }
-
-    fn waits_for_parent(&self, parents: &ParentWindows, host: TargetIndex) -> bool {
-        !self.overview.maintenance.is_empty()
-            && (parents.cover(self.overview, host) || self.has_unsettled_ancestor(host))
-    }
-
-    /// A monitor that has just started has not seen the cut, but knows when the parent came back, or
-    /// fell silent for a second reboot.
-    fn has_unsettled_ancestor(&self, host: TargetIndex) -> bool {
-        let (overview, fleet) = (self.overview, &self.overview.fleet);
-        let parents = fleet
-            .target(host)
-            .map_or(&[][..], |own| fleet.parents(own.class));
-        parents.iter().flatten().any(|&parent| {
-            self.now < overview.verdict(parent).since() + GRACE
-                && has_timed_window(overview, parent)
-                || self.has_unsettled_ancestor(parent)
         })
     }
 

@@ -1,6 +1,10 @@
 //! Keeps a rule's orders in step with those on disk and on the other monitors of a cluster.
 
-use std::{collections::HashSet, sync::Arc, time::SystemTime};
+use std::{
+    collections::{HashMap, HashSet},
+    sync::Arc,
+    time::SystemTime,
+};
 
 use heartprobe_live::events::Subject;
 use heartprobe_time::Moment;
@@ -89,6 +93,11 @@ impl Journal {
     pub fn withhold(&mut self, orders: &mut Orders, subject: &Subject) {
         orders.withhold(subject);
         self.is_dirty = true;
+    }
+
+    /// Shows the API which incidents the orders of an earlier one stand for.
+    pub fn show_continued(&self, rule: &ActionRule, continued: &HashMap<String, String>) {
+        self.shared.continued.set(&rule.name, continued.clone());
     }
 
     /// Withdraws the orders of a rule that was removed.

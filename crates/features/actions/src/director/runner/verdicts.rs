@@ -40,7 +40,7 @@ impl Inputs {
         let candidates = matches.iter().filter_map(|found| {
             let candidate = view.candidate(found)?;
             let is_active = unmatched.remove(&candidate.subject);
-            (is_active || found.is_observed).then_some(candidate)
+            (is_active || found.has_evidence).then_some(candidate)
         });
         let mut candidates: Vec<_> = candidates.collect();
         let lingering = unmatched
@@ -185,7 +185,8 @@ impl VerdictWatch {
         let mut services = self.fleet.services_of(index);
         let service = services.find(|(_, service)| event.service.as_deref() == Some(&service.name));
         let state = event.to.state().unwrap_or_default();
-        observation.is_enough(index, service.map(|(_, service)| service), state, now)
+        let service = service.map(|(_, service)| service);
+        rule.has_evidence(observation, (index, service), state, now)
     }
 
     /// Logs when a group reaches `at_most`, and when it is within the limit again.

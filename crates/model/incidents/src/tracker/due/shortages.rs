@@ -22,17 +22,19 @@ use crate::{
     },
 };
 
-/// What a page says about its groups.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+/// What a page says about its groups, the worst first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Lack {
+    /// No host works.
     NoneWorking,
+    /// Some hosts work, but fewer than `min_up`.
     TooFew,
-    /// Such a page starts no command.
+    /// All hosts left healthy. Such a page starts no command with `groups` or `labels`.
     ScaledToZero,
 }
 
 impl Lack {
-    pub fn of(short: &[&Shortage], has_left_healthy: bool) -> Self {
+    pub(crate) fn of(short: &[&Shortage], has_left_healthy: bool) -> Self {
         if has_left_healthy {
             Self::ScaledToZero
         } else if short.iter().all(|own| own.working == 0) {
@@ -42,7 +44,7 @@ impl Lack {
         }
     }
 
-    /// Reads the words of [`describe`], which are all that release 0.5.0 stores and passes on.
+    /// Reads the words of `describe`, which are all that release 0.5.0 stores and passes on.
     pub fn stated_by(headline: &Headline) -> Self {
         if headline.is_scaled_to_zero() {
             Self::ScaledToZero

@@ -1,0 +1,184 @@
+//! The conditions under which an action starts. A command may restart a host or fail a database
+//! over, so three rules say when it runs:
+//!
+//! 1. **A command on verdicts starts only on settled evidence** ([`ActionRule::has_evidence`]). So
+//!    does a webhook on verdicts, which may restart a host too. Load balancers do not wait.
+//! 2. **A command with `groups` or `labels` follows its hosts**, and not an incident's id
+//!    ([`ActionRule::follows_hosts`], [`ActionRule::is_same_failure`]).
+//! 3. **A command without these keys is a pager**, and gets every incident of its severities
+//!    ([`ActionRule::covers`]).
+
+use heartprobe_fleet::{Fleet, Service, TargetId};
+use heartprobe_incidents::{Headline, Incident, IncidentKind, Lack, Pattern, Rule, Severity};
+use heartprobe_live::{overview::SubjectReading, parent_windows::GRACE};
+use heartprobe_time::Moment;
+use heartprobe_verdicts::verdict::State;
+use probe_common::index::TargetIndex;
+
+use super::observation::Observation;
+use crate::{
+    Action, ActionRule, MessageFormat, ReportedState,
+    orders::shared_orders::{ReceiverId, TargetOrders},
+};
+
+/// Rules with `trigger: verdicts`.
+impl ActionRule {
+    /// Returns why it acts on a subject: the state, else loss, else maintenance. `None`: it does not.
+    pub(crate) fn reason(
+        &self,
+        state: State,
+        is_lossy: bool,
+        in_maintenance: bool,
+    ) -> Option<ReportedState> {
+        let reasons = [
+            Some(state.into()),
+            is_lossy.then_some(ReportedState::Lossy),
+            in_maintenance.then_some(ReportedState::Maintenance),
+        ];
+        reasons
+            .into_iter()
+            .flatten()
+            .find(|reason| self.states.contains(reason))
+    }
+
+    /// Returns the same from a reading.
+    pub(crate) fn reason_for(&self, known: &SubjectReading<'_>) -> Option<ReportedState> {
+        self.reason(
+            known.verdict.state(),
+            known.loss.is_some(),
+            known.maintenance.is_some(),
+        )
+    }
+
+    /// Returns whether the rule skips a subject until the maintenance of its host has ended.
+    pub(crate) fn waits(&self, in_maintenance: bool) -> bool {
+        in_maintenance
+            && !self.states.contains(&ReportedState::Maintenance)
+            && !self.action.policy().steers
+    }
+
+    /// Returns whether an action may start on a subject, for the first time or again. One that is `unknown` stays as it is.
+    pub(crate) fn may_begin(&self, known: &SubjectReading<'_>) -> bool {
+        !self.waits(known.maintenance.is_some())
+            && (self.reason_for(known).is_some() || !known.verdict.state().is_up())
+    }
+
+    /// Returns whether the verdict on a host, or on its service, is reliable enough for a start.
+    ///
+    /// A switch can answer before it forwards, and the only monitor that reached the host may just
+    /// be restarting. Both make a healthy host look dead for a while.
+    pub(crate) fn has_evidence(
+        &self,
+        observation: &Observation,
+        (host, service): (TargetIndex, Option<&Service>),
+        state: State,
+        now: Moment,
+    ) -> bool {
+        let is_settled = || {
+            let disturbed = observation.last_disturbance(host, service);
+            disturbed.is_none_or(|at| now >= at + GRACE)
+        };
+        let is_failure = !state.is_up() && self.states.contains(&state.into());
+        observation.is_enough(host, service, state, now)
+            && (!is_failure || self.action.policy().steers || is_settled())
+    }
+}
+
+/// Rules with `trigger: incidents`.
+impl ActionRule {
+    /// Returns whether it is a command for certain hosts, such as a failover.
+    pub(crate) fn follows_hosts(&self) -> bool {
+        matches!(self.action, Action::Command(_))
+            && !(self.scope.groups.is_empty() && self.scope.labels.is_empty())
+    }
+
+    /// Returns whether the rule, which has these severities, reports an incident.
+    pub(crate) fn covers(&self, severities: &[Severity], incident: &Incident) -> bool {
+        severities.contains(&incident.headline.severity) && self.selects(incident)
+    }
+
+    /// Returns whether `groups` and `labels` select an incident.
+    fn selects(&self, incident: &Incident) -> bool {
+        let (scope, headline) = (&self.scope, &incident.headline);
+        if self.follows_hosts() {
+            // No host has failed.
+            if headline.is_scaled_to_zero() {
+                return false;
+            }
+        } else if headline.kind == IncidentKind::Unwatched && incident.groups.is_empty() {
+            // A fault of the monitor concerns the hosts of every team.
+            return true;
+        }
+        let (mut groups, mut labels) = (scope.groups.iter(), scope.labels.iter());
+        (scope.groups.is_empty() || groups.any(|group| incident.groups.contains(&**group)))
+            && labels.all(|(name, value)| incident.values.contains(name, value))
+    }
+
+    /// Returns whether an incident that has taken over hosts delays the command's end. A mild
+    /// symptom does so only if the rule asks for its severity.
+    pub(crate) fn stays_for(&self, severities: &[Severity], next: &Incident) -> bool {
+        (next.headline.kind.is_outage() || severities.contains(&next.headline.severity))
+            && self.selects(next)
+    }
+
+    /// Returns whether `next`, which has taken over from `earlier`, has no news about the rule's
+    /// hosts. News must start the command again, because it may be a team's pager.
+    pub(crate) fn is_same_failure(
+        &self,
+        earlier: &Incident,
+        next: &Incident,
+        fleet: &Fleet,
+    ) -> bool {
+        let (old, new, scope) = (&earlier.headline, &next.headline, &self.scope);
+        if new.severity > old.severity || has_new_symptom(old, new) {
+            return false;
+        }
+        if new.short_group().is_some() {
+            let mut added = next.groups.difference(&earlier.groups);
+            return !added.any(|group| scope.groups.is_empty() || scope.has_group(group));
+        }
+        // A large incident names only its first members.
+        let names_all = |own: &Incident| own.members.len() >= own.peak as usize;
+        if !names_all(earlier) || !names_all(next) {
+            return new.rule == Rule::StillDown || new.is_single() || new.kind != old.kind;
+        }
+        let may_be_selected = |id: &TargetId| {
+            let target = fleet.find(id).and_then(|host| fleet.target(host));
+            target.is_none_or(|target| scope.contains(fleet, target))
+        };
+        let mut added = next
+            .members
+            .iter()
+            .filter(|id| !earlier.members.contains(id));
+        !added.any(may_be_selected)
+    }
+
+    /// Returns whether an incident's size differs enough from the `reported` one for an update. An
+    /// update runs `start` again, which a failover must not do because other hosts have recovered.
+    pub(crate) fn needs_update(&self, reported: u32, affected: u32) -> bool {
+        let has_halved = affected > 0 && 2 * affected <= reported;
+        affected >= 2 * reported || has_halved && !self.follows_hosts()
+    }
+
+    /// Returns whether a start must not follow the recovery of its incident. A command may restart
+    /// the hosts. A webhook still gets its first message, and Alertmanager needs the repetitions.
+    pub(crate) fn recovery_cancels_start(&self, orders: &TargetOrders) -> bool {
+        self.action.webhook().is_none()
+            || orders.accepted_by.is_none_or(ReceiverId::is_real)
+                && self.action.format() != Some(&MessageFormat::Alertmanager)
+    }
+}
+
+/// Returns whether a successor reports something that the `old` incident does not explain.
+fn has_new_symptom(old: &Headline, new: &Headline) -> bool {
+    if old.pattern != Pattern::Outage && new.pattern != old.pattern {
+        true
+    } else if new.short_group().is_some() {
+        Lack::stated_by(new) < Lack::stated_by(old)
+    } else if old.kind.is_of_services() && new.kind.is_of_services() {
+        // Hosts also pass on when a further service dies.
+        new.rule != Rule::StillDown && (new.service.is_none() || new.service != old.service)
+    } else {
+        !old.kind.is_silence() && (new.kind.is_silence() || new.kind < old.kind)
+    }
+}
