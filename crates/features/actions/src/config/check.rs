@@ -1,6 +1,7 @@
 //! What actions cover.
 
 mod programs;
+mod triggers;
 
 use std::{
     collections::BTreeSet,
@@ -86,6 +87,9 @@ impl fmt::Display for ActionReport<'_> {
         }
         writeln!(f)?;
         write_table(f, &rows, Alignment::Left)?;
+        for rule in self.rules.iter() {
+            triggers::write(f, rule)?;
+        }
         f.write_str(&warnings)
     }
 }
