@@ -6,6 +6,7 @@
 
 mod alerts;
 mod backoff;
+mod commands;
 mod counts;
 mod deadlines;
 mod emergencies;
@@ -14,6 +15,7 @@ mod pages;
 mod recoveries;
 mod repeats;
 mod restarts;
+mod settling;
 mod tests;
 mod truth;
 mod votes;
@@ -52,6 +54,8 @@ pub enum Promise {
     DeathRestarts,
     /// An action keeps to `at_most`.
     RestartLimit,
+    /// One failure of its hosts starts a failover once, and nothing else does.
+    OneFailover,
     /// The number of pages is bounded.
     FewPages,
     TrueCounts,
@@ -103,7 +107,8 @@ pub fn all(scenario: &Scenario, record: &Record) -> Vec<Violation> {
     found.extend(recoveries::check(&truth, &alerts));
     found.extend(counts::check(&truth, &alerts));
     found.extend(restarts::check(&truth, &record.messages));
-    for start in unended(&record.messages) {
+    found.extend(commands::check(&truth, &alerts, &record.commands));
+    for start in [unended(&record.messages), record.commands.unended()].concat() {
         // A monitor cannot end what it has forgotten.
         if !truth
             .during(start.written()..=record.length)

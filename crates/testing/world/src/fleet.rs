@@ -121,6 +121,11 @@ pub fn address(host: usize, is_readdressed: bool) -> Ipv4Addr {
     Ipv4Addr::new(10, rack / 2, rack, last)
 }
 
+/// Returns the address of the other switch with this one's name.
+pub fn namesake_address(host: usize) -> Ipv4Addr {
+    Ipv4Addr::from_bits(address(host, false).to_bits() + 200)
+}
+
 /// Returns the web servers that get the addresses of these databases, each in the same rack.
 pub fn heirs(hosts: Set) -> Set {
     (hosts & *DATABASES) >> HEIR_OFFSET

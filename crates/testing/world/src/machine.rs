@@ -26,7 +26,7 @@ pub use self::agents::Agents;
 use self::{engine::ArrivedBeat, peers::Listener, process::Process, program::Controls};
 use crate::{
     fleet::{self, Set, members},
-    messages::Message,
+    messages::{Commands, Message},
     scenario::{Fault, Scenario, Seconds},
     state::{MonitorState, State},
 };
@@ -36,6 +36,7 @@ use crate::{
 pub struct World {
     pub state: State,
     pub messages: Vec<Message>,
+    pub commands: Commands,
     /// By monitor.
     sockets: [Sockets; 5],
 }

@@ -47,6 +47,38 @@ pub struct Notice {
     pub url: String,
 }
 
+/// What the commands on incidents receive.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Commands {
+    pub sms: Vec<Message>,
+    pub failover: Vec<Message>,
+}
+
+impl Commands {
+    pub fn lines(&self) -> impl Iterator<Item = String> {
+        [("sms", &self.sms), ("failover", &self.failover)]
+            .into_iter()
+            .flat_map(|(name, all)| {
+                all.iter().map(move |own| {
+                    let (
+                        time,
+                        Body {
+                            action, target, to, ..
+                        },
+                    ) = (clock_time(own.received), &own.body);
+                    format!(
+                        "{time} mon-{} runs {name} {action} to={to} [{target}]",
+                        own.monitor + 1
+                    )
+                })
+            })
+    }
+
+    pub fn unended(&self) -> Vec<&Message> {
+        [unended(&self.sms), unended(&self.failover)].concat()
+    }
+}
+
 impl Message {
     pub fn is_start(&self) -> bool {
         self.body.action == "start"

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     machine::{Agents, Machine, SharedWorld, clock, log},
-    messages::{Message, unended},
+    messages::{Commands, Message, unended},
     scenario::{Fault, Scenario, Seconds},
     state::State,
 };
@@ -36,8 +36,19 @@ const RECORD: &str = "record.json";
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
     pub messages: Vec<Message>,
+    pub commands: Commands,
     pub length: Seconds,
     pub panic: Option<String>,
+}
+
+impl Record {
+    /// Describes each message and command.
+    pub fn lines(&self) -> impl Iterator<Item = String> {
+        self.messages
+            .iter()
+            .map(ToString::to_string)
+            .chain(self.commands.lines())
+    }
 }
 
 pub fn play(scenario: &Scenario) -> Record {
@@ -78,6 +89,7 @@ fn calm_world_sends_nothing() {
         let (length, panic) = (clock::seconds(), Some(panic.to_string()));
         exit_with(&Record {
             messages: Vec::new(),
+            commands: Commands::default(),
             length,
             panic,
         });
@@ -132,8 +144,10 @@ impl<'a> Play<'a> {
                 clock::advance(tick);
             }
         }
+        let world = self.world.lock();
         Record {
-            messages: self.world.lock().messages.clone(),
+            messages: world.messages.clone(),
+            commands: world.commands.clone(),
             length: clock::seconds(),
             panic: None,
         }
@@ -141,8 +155,11 @@ impl<'a> Play<'a> {
 
     fn is_over(&self) -> bool {
         let aftermath = clock::seconds().saturating_sub(self.scenario.healed());
+        let world = self.world.lock();
         aftermath >= MAX_AFTERMATH
-            || aftermath >= MIN_AFTERMATH && unended(&self.world.lock().messages).is_empty()
+            || aftermath >= MIN_AFTERMATH
+                && unended(&world.messages).is_empty()
+                && world.commands.unended().is_empty()
     }
 
     fn change_world(&mut self, now: Seconds) {
@@ -163,7 +180,8 @@ impl<'a> Play<'a> {
         let mut world = self.world.lock();
         world.state = state;
         world.gossip();
-        self.agents.beat(&mut world);
+        self.agents
+            .beat(self.scenario.settings.agents(), &mut world);
     }
 
     fn run_machine(&mut self, number: usize, tick: Duration) {

@@ -2,6 +2,7 @@
 
 mod fault;
 mod generate;
+mod stories;
 mod text;
 
 pub use self::{fault::Fault, text::clock_time};
@@ -30,6 +31,10 @@ pub struct Settings {
     /// How long a restarted monitor finds no lists, as if another program had to write them first.
     pub lists_late: Seconds,
     pub min_up: Option<MinUp>,
+    /// Whether two commands get the pages too: `failover` for the group `db`, and `sms` for all.
+    pub commands: bool,
+    /// Whether the switches run agents, as hypervisors do.
+    pub parent_agents: bool,
 }
 
 /// Makes groups elastic.
@@ -50,6 +55,8 @@ impl Default for Settings {
             owners: false,
             lists_late: 0,
             min_up: None,
+            commands: false,
+            parent_agents: false,
         }
     }
 }
@@ -57,6 +64,16 @@ impl Default for Settings {
 impl Settings {
     pub const fn all_monitors(&self) -> Set {
         (1 << self.monitors) - 1
+    }
+
+    /// Returns the hosts that run an agent.
+    pub fn agents(&self) -> Set {
+        *fleet::DATABASES
+            | if self.parent_agents {
+                *fleet::SWITCHES
+            } else {
+                0
+            }
     }
 
     /// Returns the hosts of the elastic groups.

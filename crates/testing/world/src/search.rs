@@ -66,7 +66,7 @@ impl Trial {
 impl fmt::Display for Trial {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "{}", self.scenario)?;
-        for message in &self.record.messages {
+        for message in self.record.lines() {
             writeln!(f, "> {message}")?;
         }
         self.violations

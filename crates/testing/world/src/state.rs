@@ -4,8 +4,8 @@ use std::net::Ipv4Addr;
 
 use crate::{
     fleet::{
-        ALL, Addresses, CACHES, DATABASES, SERVICES, Set, filter, has, heirs, host_at, members,
-        with_children,
+        ALL, Addresses, CACHES, SERVICES, Set, filter, has, heirs, host_at, members,
+        namesake_address, with_children,
     },
     scenario::{Event, Fault, Scenario, Seconds},
 };
@@ -23,6 +23,7 @@ pub struct State {
     pub renamed: Set,
     pub addresses: Addresses,
     pub without_dns: Set,
+    pub with_partial_dns: Set,
     pub in_maintenance: Set,
     pub monitors: Vec<MonitorState>,
 }
@@ -46,6 +47,7 @@ pub struct Lists {
     pub addresses: Addresses,
     pub moved: Set,
     pub by_name: Set,
+    pub namesakes: Set,
 }
 
 /// What the configuration says about the groups of these hosts.
@@ -85,11 +87,12 @@ impl State {
         Self {
             offline,
             silent: offline | with(Fault::IgnorePings),
-            restarting: with(Fault::Shutdown) & *DATABASES,
+            restarting: with(Fault::Shutdown) & scenario.settings.agents(),
             stopped: [0, with(Fault::StopPostgres), sidecars, sidecars],
             renamed: with(Fault::Rename),
             addresses: addresses(with),
             without_dns: with(Fault::NoDnsName),
+            with_partial_dns: with(Fault::PartialDns),
             in_maintenance: with(Fault::Maintenance),
             monitors: monitors
                 .map(|own| MonitorState::at(scenario, now, own))
@@ -99,6 +102,9 @@ impl State {
 
     /// Returns the host that answers a monitor's probes of an address.
     pub fn responder(&self, monitor: usize, address: Ipv4Addr) -> Option<usize> {
+        if address == namesake_address(host_at(address)) {
+            return Some(host_at(address));
+        }
         let owner = 1 << host_at(address);
         let reached = (owner | heirs(owner)) & !self.silent & !self.monitors[monitor].cut_off();
         members(reached).find(|&host| self.addresses.of(host) == address)
@@ -151,6 +157,7 @@ impl MonitorState {
                 renamed: listed_with(Fault::Rename),
                 addresses: addresses(listed_with),
                 moved: listed_with(Fault::MoveToGroup),
+                namesakes: listed_with(Fault::Namesake),
                 by_name: *CACHES | listed_with(Fault::ListByName),
             }),
             groups: GroupSettings {

@@ -104,7 +104,7 @@ fn outcome(trial: &Trial, expected: &[&str]) -> Vec<String> {
         .iter()
         .filter_map(|line| line.split_once(" times "));
     let counts = counted.map(|(_, text)| {
-        let messages = trial.record.messages.iter().map(ToString::to_string);
+        let messages = trial.record.lines();
         format!(
             "{} times {text}",
             messages.filter(|own| own.contains(text)).count()

@@ -43,7 +43,7 @@ fn accused(truth: &Truth<'_>, alert: &Alert<'_>) -> Set {
         } else {
             0
         };
-        let cutting = own.dead & mostly_behind(own.dead & own.listed_everywhere);
+        let cutting = (own.dead | own.restarting) & mostly_behind(own.dead & own.listed_everywhere);
         let behind = with_children(own.in_maintenance & cutting) & !own.maybe_unwatched;
         (own.in_maintenance | behind & !alone) & !absent
     });

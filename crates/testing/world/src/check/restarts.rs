@@ -2,6 +2,7 @@
 
 use super::{
     DELIVERY, DETECTION, MINUTE, Promise, Violation,
+    settling::unsettled,
     truth::{Facts, Truth, before},
 };
 use crate::{
@@ -51,6 +52,12 @@ pub fn check(truth: &Truth<'_>, messages: &[Message]) -> Vec<Violation> {
         }
         if truth.ever(before(now, DETECTION), |own| own.maybe_dead) & host == 0 {
             report(Promise::NoFalseRestart, "is restarted, but was reachable");
+        }
+        if unsettled(truth, now) & host != 0 {
+            report(
+                Promise::NoFalseRestart,
+                "is restarted on unsettled evidence",
+            );
         }
         if truth.at(now).in_maintenance & host != 0 {
             report(

@@ -195,3 +195,29 @@ fn last_hosts_of_an_elastic_group_must_page_at_once() {
     });
     assert_breaks(&silent, &needed, &[Promise::EmergencyPages]);
 }
+
+#[test]
+fn restart_must_wait_after_the_return_of_a_switch_and_the_loss_of_a_monitor() {
+    let played = "resolve_after=00:30\n01:20 power-off db-1 for=00:40";
+    for judged in [
+        "seed=0\n00:40 power-off tor-r1 for=00:40\n01:20 blackhole db-1 for=00:40",
+        "monitors=3\n00:40 blackhole db-1 on=1,2 for=01:30\n01:20 stop on=3 for=00:30",
+    ] {
+        assert_breaks(played, judged, &[Promise::NoFalseRestart]);
+    }
+}
+
+#[test]
+fn failover_must_start_once_and_a_command_pager_must_run() {
+    let start = "commands=true resolve_after=00:30\n00:40 power-off db-1";
+    assert_breaks(
+        &format!("{start} for=00:30 times=2 gap=00:50"),
+        &format!("{start} for=01:50"),
+        &[Promise::OneFailover],
+    );
+    assert_breaks(
+        ONE_DEATH,
+        &format!("{start} for=00:40"),
+        &[Promise::OneFailover, Promise::OutagePages],
+    );
+}

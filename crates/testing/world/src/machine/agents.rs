@@ -1,4 +1,4 @@
-//! The agents on the database hosts, which send a beat for each running service.
+//! The agents on the hosts, which send a beat for each running service.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -8,7 +8,7 @@ use probe_common::{beat::Beat, siphash::Key, wire::HEALTH_UNKNOWN};
 use rand::RngExt as _;
 
 use super::{World, clock, links};
-use crate::fleet::{self, DATABASES, SERVICES, has, members};
+use crate::fleet::{self, SERVICES, Set, has, members};
 
 /// The agent's defaults.
 const BEAT_INTERVAL_S: usize = 5;
@@ -26,8 +26,8 @@ struct Agent {
 
 impl Agents {
     /// Sends the beats of one second.
-    pub fn beat(&mut self, world: &mut World) {
-        for host in members(*DATABASES) {
+    pub fn beat(&mut self, hosts: Set, world: &mut World) {
+        for host in members(hosts) {
             let is_renamed = has(world.state.renamed, host);
             if has(world.state.offline, host) {
                 if let Some(mut agent) = self.0.remove(&host)

@@ -54,7 +54,12 @@ pub fn all(
 
 impl World {
     fn receive(&mut self, monitor: usize, body: Value) {
-        self.messages.push(Message {
+        let log = match body["rule"].as_str() {
+            Some("sms") => &mut self.commands.sms,
+            Some("failover") => &mut self.commands.failover,
+            _ => &mut self.messages,
+        };
+        log.push(Message {
             received: clock::seconds(),
             monitor,
             body: serde_json::from_value(body).unwrap(),
@@ -69,6 +74,13 @@ impl World {
         }
         let hosts = fleet::select(name.trim_end_matches(DOMAIN)) & !self.state.without_dns;
         let host = members(hosts).next().ok_or(Unresolved::NoSuchName)?;
+        if fleet::has(self.state.with_partial_dns, host) {
+            return Ok(ResolvedName {
+                addresses: vec![fleet::address(host, true).into()],
+                ttl: DNS_TTL,
+                doubt: Some(Unresolved::NoAnswer("one query timed out".into())),
+            });
+        }
         Ok(ResolvedName {
             addresses: vec![self.state.addresses.of(host).into()],
             ttl: DNS_TTL,

@@ -48,6 +48,20 @@ pub fn write_config(folder: &Path, scenario: &Scenario, groups: GroupSettings) {
             config["groups"][group]["min_up"] = min.hosts.into();
         }
     }
+    if settings.parent_agents {
+        config["groups"][0]["services"] = json!(SERVICES);
+    }
+    if settings.commands {
+        let [sms, mut failover] = ["sms", "failover"].map(|name| {
+            let command = json!({"start": ["true"], "end": ["true"]});
+            json!({"name": name, "trigger": "incidents", "severities": ["critical"], "command": command})
+        });
+        failover["groups"] = json!([group("db", groups)["name"]]);
+        config["actions"]
+            .as_array_mut()
+            .unwrap()
+            .extend([sms, failover]);
+    }
     if settings.owners {
         config["incidents"]["owner_label"] = "team".into();
     }
@@ -96,8 +110,16 @@ pub fn write_lists(folder: &Path, lists: Option<Lists>) {
             _ => fleet::with_label("group", group) & !lists.moved,
         };
         let entries = members(hosts & lists.listed).map(|host| entry(host, lists));
+        let entries = members(hosts & lists.namesakes)
+            .map(namesake)
+            .chain(entries);
         write(folder, &file, &entries.collect::<Value>().to_string());
     }
+}
+
+fn namesake(host: usize) -> Value {
+    let address = fleet::namesake_address(host).to_string();
+    json!({"targets": [address], "labels": {"__meta_name": HOSTS[host].name}})
 }
 
 fn entry(host: usize, lists: Lists) -> Value {

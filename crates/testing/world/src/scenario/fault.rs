@@ -32,6 +32,10 @@ faults! {
     StopPostgres = "stop-postgres",
     StopSidecars = "stop-sidecars",
     NoDnsName = "no-dns-name",
+    /// The name server drops one query, and answers the other with an unreachable address.
+    PartialDns = "partial-dns",
+    /// Another switch of the same name is listed first. It always answers.
+    Namesake = "namesake",
     Rename = "rename",
     Readdress = "readdress",
     /// A database is off, and a web server moves to its address: web-4 to that of db-1.
@@ -86,6 +90,11 @@ impl Fault {
         self >= Self::Split
     }
 
+    /// Returns whether the checker can judge the fault only in its story.
+    pub const fn needs_story(self) -> bool {
+        matches!(self, Self::PartialDns | Self::Namesake)
+    }
+
     pub const fn ends_process(self) -> bool {
         matches!(self, Self::Stop | Self::Kill | Self::LoseDisk)
     }
@@ -93,7 +102,7 @@ impl Fault {
     /// Returns the hosts that have the fault, if it is aimed at the `selected` ones.
     pub fn affected(self, selected: Set) -> Set {
         match self {
-            Self::IgnorePings => selected & *SWITCHES,
+            Self::IgnorePings | Self::Namesake => selected & *SWITCHES,
             Self::StopPostgres | Self::StopSidecars | Self::ReuseAddress => selected & *DATABASES,
             // Hosts name their switch as their parent, and groups declare the services.
             Self::Rename => selected & !*SWITCHES,

@@ -1,18 +1,26 @@
 //! Makes a scenario from a seed.
 //!
 //! Each scenario uses only a few kinds of faults, and its events tend to meet in time and place.
-//! Independent events of all kinds would rarely interact.
+//! Independent events of all kinds would rarely interact. Every fourth seed tells one of the
+//! [`stories`] instead.
 
 use rand::{RngExt as _, SeedableRng as _, rngs::SmallRng, seq::IndexedRandom as _};
 
-use super::{Event, Fault, MinUp, Scenario, Seconds, Settings};
+use super::{Event, Fault, MinUp, Scenario, Seconds, Settings, stories};
 use crate::fleet::{ALL, HOSTS, IN_GROUP, Set, members};
 
 impl Scenario {
     pub fn random(seed: u64) -> Self {
         let mut dice = Dice(SmallRng::seed_from_u64(seed));
+        if seed % 4 == 3 {
+            return Self {
+                seed,
+                ..stories::tell(seed / 4, &mut dice)
+            };
+        }
         let settings = dice.settings();
         let mut possible = Fault::ALL.to_vec();
+        possible.retain(|fault| !fault.needs_story());
         possible.retain(|fault| settings.monitors > 1 || !fault.needs_cluster());
         let mut faults = vec![Fault::PowerOff];
         for _ in 0..dice.0.random_range(1..=4) {
@@ -45,15 +53,19 @@ impl Scenario {
     }
 }
 
-struct Dice(SmallRng);
+pub struct Dice(SmallRng);
 
 impl Dice {
-    fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
+    pub fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
         *choices.choose(&mut self.0).expect("there is a choice")
     }
 
-    fn member(&mut self, set: Set) -> usize {
+    pub fn member(&mut self, set: Set) -> usize {
         self.pick(&members(set).collect::<Vec<_>>())
+    }
+
+    pub fn between(&mut self, min: Seconds, max: Seconds) -> Seconds {
+        self.0.random_range(min..=max)
     }
 
     fn duration(&mut self, ranges: &[(Seconds, Seconds)]) -> Seconds {
@@ -72,6 +84,7 @@ impl Dice {
             owners: self.0.random_bool(0.3),
             lists_late: self.duration(&[(0, 0), (0, 0), (3, 40)]),
             min_up: self.0.random_bool(0.2).then(|| self.min_up()),
+            ..Settings::default()
         }
     }
 

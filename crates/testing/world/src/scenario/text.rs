@@ -52,6 +52,12 @@ impl fmt::Display for Scenario {
         if settings.owners {
             write!(f, " owners=true")?;
         }
+        if settings.commands {
+            write!(f, " commands=true")?;
+        }
+        if settings.parent_agents {
+            write!(f, " parent_agents=true")?;
+        }
         if settings.lists_late > 0 {
             write!(f, " lists_late={}", clock_time(settings.lists_late))?;
         }
@@ -100,6 +106,8 @@ impl FromStr for Scenario {
                 Some(("incident_after", value)) => settings.incident_after = Some(seconds(value)?),
                 Some(("resolve_after", value)) => settings.resolve_after = seconds(value)?,
                 Some(("owners", value)) => settings.owners = value.parse()?,
+                Some(("commands", value)) => settings.commands = value.parse()?,
+                Some(("parent_agents", value)) => settings.parent_agents = value.parse()?,
                 Some(("lists_late", value)) => settings.lists_late = seconds(value)?,
                 Some(("min_up", value)) => settings.min_up = Some(min_up(value)?),
                 _ => bail!("unknown setting {word:?}"),
