@@ -250,6 +250,7 @@ fn lint_workspace(run: &mut TestRun<'_>) {
 /// Runs the linters that need downloads, or what the setup installs.
 fn lint_with_tools(run: &mut TestRun<'_>) {
     run.step("dashboards", TestRun::dashboards);
+    run.step("manual", TestRun::manual);
     run.step("ESLint", TestRun::eslint);
     run.step("types of JavaScript", TestRun::javascript_types);
     run.step("fresh eBPF object", TestRun::fresh_object);
