@@ -6,6 +6,7 @@
 //! first host's group. The title names what is shown. Incidents that the mesh has found link to its
 //! matrix instead.
 
+mod fleet;
 mod members;
 mod overview;
 mod shard;
@@ -133,6 +134,7 @@ struct PeriodAvailability {
 pub(super) fn router() -> Router<Arc<WebState>> {
     let paths = Router::new()
         .route("/api/v1/latency", get(get_latency))
+        .route("/api/v1/latency/fleet", get(fleet::get_fleet))
         .route("/api/v1/latency/overview", get(overview::get_overview));
     heartprobe_web::api::reading(paths)
 }
@@ -144,16 +146,12 @@ async fn get_latency(
 ) -> Result<Response, Problem> {
     let now = TimeParameter::from(SystemTime::now()).0.div_ceil(1_000);
     let times = times(query.since, query.until, now)?;
-    let fitting = Tier::fitting([times.start, times.end], now, POINTS);
+    let live = shared.web.exporter.live.clone();
+    let board = live.extensions.board::<LatencyBoard>();
+    let fitting = board.tier_for(&times, now, POINTS);
     let tier = query.step.map_or(fitting, |step| TIERS[step as usize]);
     let is_csv = query.format == Some(LatencyFormat::Csv);
-    let live = shared.web.exporter.live.clone();
-    let folder = live
-        .extensions
-        .board::<LatencyBoard>()
-        .folder
-        .get()
-        .cloned();
+    let folder = board.folder.get().cloned();
     let found =
         threads::run_at_low_priority(&threads::SEARCHES, move || Subject::find(&live, &query))
             .await;

@@ -21,6 +21,8 @@
 mod api;
 mod board;
 mod feature;
+mod outline;
+mod period;
 mod rank;
 mod read;
 mod recorder;
@@ -31,8 +33,11 @@ mod store;
 mod summary;
 
 pub use self::{
+    board::Series,
     feature::Latency,
+    period::{PeriodSummaries, summarize},
     read::{Point, read},
+    recorder::fine::record_fine_steps,
     samples::{HostState, Samples},
     store::Store,
     summary::{PERCENTILES, Summary},
@@ -68,6 +73,12 @@ pub const TIERS: [Tier; 4] = [
     Tier::new("12h", 43_200, 366, 60),
 ];
 
+/// The steps that only the demo records. They are not merged into the other tiers.
+const FINE_TIER: Tier = Tier::new("5s", 5, 0, 60);
+
+/// For how many seconds they are kept.
+const FINE_SPAN: u64 = 900;
+
 impl Tier {
     const fn new(name: &'static str, step: u64, days: u64, rows: u64) -> Self {
         Self {
@@ -88,6 +99,12 @@ impl Tier {
             .into_iter()
             .find(fits)
             .unwrap_or(TIERS[TIERS.len() - 1])
+    }
+
+    /// Returns this tier and then the finer ones, which have the steps that it lacks so far.
+    fn sources(self) -> impl Iterator<Item = Self> {
+        let finer = TIERS.into_iter().filter(move |tier| tier.step < self.step);
+        std::iter::once(self).chain(finer.rev())
     }
 
     /// Returns when the step with this time begins.

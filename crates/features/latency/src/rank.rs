@@ -2,18 +2,28 @@
 //!
 //! *Worst first* ranks by downtime and loss together during the time range, and then by the highest
 //! median round-trip time. Loss below 0.1 % does not count. *Slowest first* ranks by the highest
-//! median alone.
+//! median alone. Neither finds a reroute among sites at different distances, so the front screen
+//! also ranks by how much the median has changed.
 
-use std::{collections::HashMap, io, ops::Range, path::Path};
+use std::{io, ops::Range, path::Path};
 
 use heartprobe_live::ranking::sort_by_rank;
-use heartprobe_os::threads;
 use serde::Deserialize;
 
-use crate::{DamagedFiles, Summary, TIERS, Tier, segment};
+use crate::{DamagedFiles, Summary, TIERS, Tier, read::scan};
 
 /// Less loss than this is noise: a stray lost ping must not rank a host before a slow one.
 const LEAST_LOSS: f64 = 0.001;
+
+/// A change of the median is relative to at least this delay (ns), because a short path often
+/// doubles without harm.
+const MIN_BASE_DELAY: f64 = 100e6;
+
+/// A median has lasted after this many minutes. Among many sites, some always have a slow minute.
+const LASTING_STEPS: usize = 3;
+
+/// A loss of 1 % weighs as much as a delay that changes by 10 %.
+const LOSS_WEIGHT: f64 = 10.0;
 
 /// Which series come first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
@@ -24,6 +34,10 @@ pub enum Order {
     Worst,
     /// By the highest median of a step.
     Slowest,
+    /// By the relative difference between the highest and the lowest median that lasted.
+    Changed,
+    /// By that change, the loss, and the largest fraction of hosts that were down in a step.
+    Troubled,
 }
 
 /// The sums of a series over a time. Times are in seconds.
@@ -36,6 +50,12 @@ pub struct Totals {
     lost: f64,
     /// The highest median of a step, ns; `None`: there was no reply.
     pub highest_median: Option<u32>,
+    /// The medians of the last steps, ns.
+    recent: [Option<u32>; LASTING_STEPS],
+    /// The lowest and the highest median that lasted, ns.
+    levels: Option<[u32; 2]>,
+    /// The highest downtime of a step, as a fraction.
+    highest_down: f64,
 }
 
 impl Totals {
@@ -48,7 +68,26 @@ impl Totals {
             self.pinged += up;
             self.lost += up * loss;
         }
-        self.highest_median = self.highest_median.max(summary.rtts.map(|rtts| rtts[2]));
+        let median = summary.rtts.map(|rtts| rtts[2]);
+        self.highest_median = self.highest_median.max(median);
+        self.highest_down = self.highest_down.max(summary.down);
+        if tier.step > TIERS[0].step {
+            self.recent.fill(median);
+        } else {
+            self.recent.rotate_right(1);
+            self.recent[0] = median;
+        }
+        let recent = self.recent.into_iter();
+        if let Some((floor, ceiling)) = recent.clone().min().flatten().zip(recent.max().flatten()) {
+            let [lowest, highest] = self.levels.unwrap_or([ceiling, floor]);
+            self.levels = Some([lowest.min(ceiling), highest.max(floor)]);
+        }
+    }
+
+    /// Returns how much the median has changed, from 0 to below 1.
+    fn change(&self) -> f64 {
+        let [lowest, highest] = self.levels.unwrap_or_default();
+        f64::from(highest.saturating_sub(lowest)) / f64::from(highest).max(MIN_BASE_DELAY)
     }
 
     /// Returns the fraction of the observed time in which hosts were down.
@@ -64,11 +103,15 @@ impl Totals {
     /// Returns a number that is higher for series that come earlier.
     fn weight(&self, order: Order) -> i128 {
         let loss = Some(self.loss()).filter(|&loss| loss >= LEAST_LOSS);
-        let unanswered = match order {
+        let score = match order {
             Order::Worst => self.down() + (1.0 - self.down()) * loss.unwrap_or(0.0),
             Order::Slowest => 0.0,
+            Order::Changed => self.change(),
+            Order::Troubled => {
+                self.highest_down + (self.change() + LOSS_WEIGHT * self.loss()).min(1.0)
+            }
         };
-        (((unanswered * 1e9) as i128) << u32::BITS) + i128::from(self.highest_median.unwrap_or(0))
+        (((score * 1e9) as i128) << u32::BITS) + i128::from(self.highest_median.unwrap_or(0))
     }
 }
 
@@ -85,28 +128,10 @@ pub fn rank(
     order: Order,
     damaged: &mut DamagedFiles,
 ) -> io::Result<Vec<(usize, Totals)>> {
-    let positions: HashMap<u64, usize> = keys.iter().copied().zip(0..).collect();
     let mut ranked: Vec<_> = (0..keys.len()).map(|at| (at, Totals::default())).collect();
-    let mut times = tier.floor(times.start)..times.end;
-    for &source in TIERS.iter().rev().filter(|source| source.step <= tier.step) {
-        let mut summed_until = times.start;
-        segment::visit(folder, source, &times, damaged, |segment| {
-            let columns = segment.keys().into_iter().enumerate();
-            let columns: Vec<_> = columns
-                .filter(|(_, key)| positions.contains_key(key))
-                .collect();
-            for time in segment
-                .steps(&times)
-                .take_while(|_| !threads::is_abandoned())
-            {
-                for (key, summary) in segment.read_columns(time, &columns) {
-                    ranked[positions[&key]].1.add(&summary, source);
-                    summed_until = summed_until.max(time + source.step);
-                }
-            }
-        })?;
-        times.start = summed_until;
-    }
+    scan(folder, keys, tier, times, damaged, |at, summary, source| {
+        ranked[at].1.add(&summary, source);
+    })?;
     sort_by_rank(&mut ranked, |(_, totals)| -totals.weight(order));
     Ok(ranked)
 }

@@ -1,8 +1,15 @@
-//! Reads one series.
+//! Reads one series, or many in one pass over the files.
 
-use std::{collections::BTreeMap, io, ops::Range, path::Path};
+use std::{
+    collections::{BTreeMap, HashMap},
+    io,
+    ops::Range,
+    path::Path,
+};
 
-use crate::{DamagedFiles, Summary, TIERS, Tier, segment};
+use heartprobe_os::threads;
+
+use crate::{DamagedFiles, Summary, Tier, segment};
 
 /// One step of a series.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -27,11 +34,7 @@ pub fn read(
 ) -> io::Result<Vec<Point>> {
     let mut times = tier.floor(times.start)..times.end;
     let mut parts: BTreeMap<u64, Vec<_>> = BTreeMap::new();
-    for source in TIERS
-        .into_iter()
-        .rev()
-        .filter(|source| source.step <= tier.step)
-    {
+    for source in tier.sources() {
         let mut steps = BTreeMap::new();
         segment::visit(folder, source, &times, damaged, |segment| {
             if let Some(column) = segment.keys().iter().position(|&known| known == key) {
@@ -53,4 +56,38 @@ pub fn read(
         summary: Summary::merge(&parts),
     };
     Ok(parts.into_iter().map(point).collect())
+}
+
+/// Calls `take` for each record behind the steps that [`read`] returns, with the position of its
+/// key and its tier. Ends early if the client has left.
+pub(crate) fn scan(
+    folder: &Path,
+    keys: &[u64],
+    tier: Tier,
+    times: Range<u64>,
+    damaged: &mut DamagedFiles,
+    mut take: impl FnMut(usize, Summary, Tier),
+) -> io::Result<()> {
+    let positions: HashMap<u64, usize> = keys.iter().copied().zip(0..).collect();
+    let mut times = tier.floor(times.start)..times.end;
+    for source in tier.sources() {
+        let mut read_until = times.start;
+        segment::visit(folder, source, &times, damaged, |segment| {
+            let columns = segment.keys().into_iter().enumerate();
+            let columns: Vec<_> = columns
+                .filter(|(_, key)| positions.contains_key(key))
+                .collect();
+            for time in segment
+                .steps(&times)
+                .take_while(|_| !threads::is_abandoned())
+            {
+                for (key, summary) in segment.read_columns(time, &columns) {
+                    take(positions[&key], summary, source);
+                    read_until = read_until.max(time + source.step);
+                }
+            }
+        })?;
+        times.start = read_until;
+    }
+    Ok(())
 }

@@ -2,6 +2,7 @@
 //! can delay a ping.
 
 mod downtime;
+pub mod fine;
 mod sampler;
 
 use std::{

@@ -5,7 +5,7 @@
 use std::{collections::HashMap, fs, io, path::PathBuf};
 
 use crate::{
-    DamagedFiles, Summary, TIERS, Tier,
+    DamagedFiles, FINE_SPAN, FINE_TIER, Summary, TIERS, Tier,
     segment::{self, Segment, SegmentName},
 };
 use heartprobe_live::ranking::sort_by_rank;
@@ -57,6 +57,16 @@ impl Store {
         self.write(TIERS[0], time, series)?;
         self.last = Some(time);
         Ok(())
+    }
+
+    /// Writes a step of [`FINE_TIER`], and removes the expired ones.
+    pub(crate) fn append_fine(&self, time: u64, series: &[(u64, Summary)]) -> io::Result<()> {
+        for name in segment::list(&self.folder, FINE_TIER)? {
+            if name.times(FINE_TIER).end + FINE_SPAN < time {
+                fs::remove_file(name.path)?;
+            }
+        }
+        self.write(FINE_TIER, time, series)
     }
 
     /// Returns the damaged files that it has met since the last call.

@@ -37,13 +37,47 @@ pub(super) enum MemberKind {
     Zones,
 }
 
-/// A host or a zone.
+/// A host, a group or a zone.
 #[derive(Clone, Debug)]
 pub(super) struct Member {
     pub series: Series,
-    pub host: Option<TargetId>,
+    /// The group, or the group of the host.
+    pub group: Option<String>,
+    pub target: Option<String>,
     /// The labels of a zone, from coarse to fine.
     pub zone: Vec<[String; 2]>,
+}
+
+impl Member {
+    pub fn host(id: &TargetId) -> Self {
+        Self {
+            series: Series::host(id),
+            group: Some(id.group.to_string()),
+            target: Some(id.target.to_string()),
+            zone: Vec::new(),
+        }
+    }
+
+    pub fn group(name: &str) -> Self {
+        Self {
+            series: Series::group(name),
+            group: Some(name.to_owned()),
+            target: None,
+            zone: Vec::new(),
+        }
+    }
+
+    pub fn zone(labels: &[(&str, &str)]) -> Self {
+        let zone = labels
+            .iter()
+            .map(|&(name, value)| [name.into(), value.into()]);
+        Self {
+            series: Series::zone(labels),
+            group: None,
+            target: None,
+            zone: zone.collect(),
+        }
+    }
 }
 
 /// The members of a group, or of the hosts that a selector finds.
@@ -146,11 +180,7 @@ fn worst_hosts<K: Ord>(overview: &Overview<'_>, mut hosts: Vec<(K, TargetIndex)>
     }
     let member = |(_, index)| {
         let id = overview.fleet.id_of(overview.fleet.target(index)?);
-        Some(Member {
-            series: Series::host(&id),
-            host: Some(id),
-            zone: Vec::new(),
-        })
+        Some(Member::host(&id))
     };
     hosts.into_iter().filter_map(member).collect()
 }
@@ -164,18 +194,9 @@ fn worst_zones(
     sort_by_rank(&mut zones, |zone| {
         -1_000_000 * i128::from(zone.troubled) / i128::from(zone.hosts)
     });
-    let member = |zone: &Zone<'_>| {
-        let path = overview.fleet.zone_of(zone.target, topology).into_iter();
-        Some(Member {
-            series: Series::zones(&overview.fleet, zone.target, topology).pop()?,
-            host: None,
-            zone: path
-                .map(|(name, value)| [name.to_owned(), value.to_owned()])
-                .collect(),
-        })
-    };
+    let member = |zone: &Zone<'_>| Member::zone(&overview.fleet.zone_of(zone.target, topology));
     let worst = zones.into_iter().take(MOST_RANKED);
-    worst.filter_map(member).collect()
+    worst.map(member).collect()
 }
 
 #[cfg(test)]

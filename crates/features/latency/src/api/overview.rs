@@ -1,6 +1,6 @@
 //! The history of the hosts or zones of a group or zone, the worst first: what the page draws as small graphs.
 
-use std::{path::Path, sync::Arc};
+use std::{io, ops::Range, path::Path, sync::Arc};
 
 use axum::{
     extract::{Query, State as Shared},
@@ -35,7 +35,7 @@ use crate::{
 const GRAPHS: usize = 24;
 
 /// A small graph has at most so many steps, unless even the longest steps are more.
-const POINTS: u64 = 200;
+pub(super) const POINTS: u64 = 200;
 
 /// What is asked for.
 #[derive(Debug, Deserialize)]
@@ -82,12 +82,12 @@ struct LatencyOverview {
     graphs: Vec<LatencyGraph>,
 }
 
-/// The history of a host or a zone.
+/// The history of a host, a group or a zone.
 #[derive(Debug, Serialize)]
-struct LatencyGraph {
-    /// The group of the host; `null` for a zone.
+pub(super) struct LatencyGraph {
+    /// The group, or the group of the host; `null` for a zone.
     group: Option<String>,
-    /// The host; `null` for a zone.
+    /// The host; `null` for a group or zone.
     target: Option<String>,
     /// The labels of the zone, from coarse to fine; empty for a host.
     zone: Vec<[String; 2]>,
@@ -104,8 +104,8 @@ struct LatencyGraph {
 impl LatencyGraph {
     fn new(member: &Member, totals: &Totals, points: Vec<Point>) -> Self {
         Self {
-            group: member.host.as_ref().map(|id| id.group.to_string()),
-            target: member.host.as_ref().map(|id| id.target.to_string()),
+            group: member.group.clone(),
+            target: member.target.clone(),
             zone: member.zone.clone(),
             down: rounded(totals.down()),
             loss: rounded(totals.loss()),
@@ -115,6 +115,25 @@ impl LatencyGraph {
     }
 }
 
+/// Ranks members, and returns the graphs at these places with a notice of damaged files.
+pub(super) fn graphs(
+    folder: &Path,
+    members: &[Member],
+    tier: Tier,
+    times: &Range<u64>,
+    order: Order,
+    places: Range<usize>,
+) -> io::Result<(Vec<LatencyGraph>, Option<String>)> {
+    let (mut graphs, mut damaged) = (Vec::new(), DamagedFiles::new());
+    let keys: Vec<_> = members.iter().map(|member| member.series.key()).collect();
+    let ranked = rank(folder, &keys, tier, times.clone(), order, &mut damaged)?;
+    for (at, totals) in ranked.into_iter().take(places.end).skip(places.start) {
+        let points = read(folder, keys[at], tier, times.clone(), &mut damaged)?;
+        graphs.push(LatencyGraph::new(&members[at], &totals, points));
+    }
+    Ok((graphs, note_damage(damaged)))
+}
+
 /// Returns the history of the worst hosts or zones among the selected hosts.
 pub(super) async fn get_overview(
     Shared(shared): Shared<Arc<WebState>>,
@@ -122,10 +141,10 @@ pub(super) async fn get_overview(
 ) -> Result<Response, Problem> {
     let now = clock::unix_millis().div_ceil(1_000);
     let times = times(query.since, query.until, now)?;
-    let tier = Tier::fitting([times.start, times.end], now, POINTS);
     let (order, skip) = (query.order, query.skip.0 as usize);
     let live = shared.web.exporter.live.clone();
     let board = live.extensions.board::<LatencyBoard>();
+    let tier = board.tier_for(&times, now, POINTS);
     let find = move || {
         Members::find(
             &live,
@@ -149,17 +168,8 @@ pub(super) async fn get_overview(
         graphs: Vec::new(),
     };
     if let Some(folder) = board.folder.get().cloned() {
-        let read = move |_: &Path| {
-            let (members, mut damaged) = (members.candidates, DamagedFiles::new());
-            let keys: Vec<_> = members.iter().map(|member| member.series.key()).collect();
-            let ranked = rank(&folder, &keys, tier, times.clone(), order, &mut damaged)?;
-            let mut graphs = Vec::new();
-            for (at, totals) in ranked.into_iter().skip(skip).take(GRAPHS) {
-                let points = read(&folder, keys[at], tier, times.clone(), &mut damaged)?;
-                graphs.push(LatencyGraph::new(&members[at], &totals, points));
-            }
-            Ok((graphs, note_damage(damaged)))
-        };
+        let (members, places) = (members.candidates, skip..skip + GRAPHS);
+        let read = move |_: &Path| graphs(&folder, &members, tier, &times, order, places);
         (overview.graphs, overview.damage) = read_history(&shared, read).await?;
     }
     Ok(answer(&overview))

@@ -19,6 +19,7 @@ use super::downtime::{self, Change, OutageClock};
 use crate::{
     HostState, Samples, Summary,
     board::{LatencyBoard, Series},
+    outline::Outline,
 };
 
 /// Groups and zones have metrics up to this number, the coarsest first.
@@ -174,6 +175,7 @@ impl Sampler {
             })
         };
         let (mut exposed, mut previous, mut scopes) = (HashMap::new(), None, 0);
+        let mut outline = Outline::default();
         self.host_series.clear();
         self.scopes.clear();
         self.scope_numbers.clear();
@@ -188,6 +190,7 @@ impl Sampler {
             if std::mem::replace(&mut previous, traits) != traits {
                 let key = zone_key(fleet, target, &self.topology);
                 scopes = *self.scope_numbers.entry(key).or_insert_with(|| {
+                    outline.add(fleet, target, &self.topology);
                     let mut all = Series::zones(fleet, target, &self.topology);
                     let group = Series::group(&fleet.group_of(target).name);
                     if !all.contains(&group) {
@@ -204,6 +207,7 @@ impl Sampler {
             }
             cursor.scopes = scopes;
         }
+        self.board.outline.store(Arc::new(outline));
         let mut exposed: Vec<_> = exposed.into_iter().collect();
         exposed.sort_unstable_by_key(|&(number, (depth, _))| (depth, number));
         let exposed = exposed.into_iter().take(MOST_EXPOSED);

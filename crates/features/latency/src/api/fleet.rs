@@ -1,0 +1,150 @@
+//! The overview of the whole fleet: its sites, or without sites its groups, or a small fleet's hosts.
+//!
+//! Every open front screen asks for it, so it never visits the hosts of a large fleet.
+
+use std::{io, ops::Range, path::Path, sync::Arc};
+
+use axum::{
+    extract::{Query, State as Shared},
+    response::Response,
+};
+use heartprobe_fleet::Fleet;
+use heartprobe_http::problem::Problem;
+use heartprobe_live::incidents::report::rfc3339;
+use heartprobe_os::clock;
+use heartprobe_web::{
+    WebState,
+    api::{
+        answer,
+        parameters::{Position, TimeParameter},
+        read_history,
+    },
+};
+use serde::{Deserialize, Serialize};
+
+use super::{
+    members::Member,
+    overview::{LatencyGraph, POINTS, graphs},
+    steps::times,
+};
+use crate::{
+    DamagedFiles, Tier,
+    board::LatencyBoard,
+    rank::{Order, rank},
+};
+
+/// How many graphs an answer has.
+const GRAPHS: usize = 6;
+
+/// A fleet without sites shows its hosts up to this size.
+const MAX_HOSTS: usize = 50;
+
+/// The whole period is read for at most this many sites or groups.
+const MAX_RANKED: usize = 1_000;
+
+/// If there are more, this many steps at the end of the period choose among them.
+const DECIDING_STEPS: u64 = 8;
+
+/// The parameters, as for the overview of a zone.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct FleetQuery {
+    since: Option<TimeParameter>,
+    until: Option<TimeParameter>,
+    order: Option<Order>,
+    #[serde(default)]
+    skip: Position,
+}
+
+/// One page of graphs.
+#[derive(Debug, Default, Serialize)]
+struct FleetLatency {
+    /// Whether this monitor records a history of delay and loss.
+    recorded: bool,
+    /// How many sites, groups or hosts there are.
+    count: usize,
+    /// How many of them were ranked.
+    ranked: usize,
+    damage: Option<String>,
+    since: String,
+    until: String,
+    step_seconds: u64,
+    graphs: Vec<LatencyGraph>,
+}
+
+pub(super) async fn get_fleet(
+    Shared(shared): Shared<Arc<WebState>>,
+    Query(query): Query<FleetQuery>,
+) -> Result<Response, Problem> {
+    let now = clock::unix_millis().div_ceil(1_000);
+    let times = times(query.since, query.until, now)?;
+    let live = &shared.web.exporter.live;
+    let (board, fleet) = (
+        live.extensions.board::<LatencyBoard>(),
+        live.fleet.load_full(),
+    );
+    let tier = board.tier_for(&times, now, POINTS);
+    let mut page = FleetLatency {
+        since: rfc3339(times.start * 1_000),
+        until: rfc3339(times.end * 1_000),
+        step_seconds: tier.step,
+        ..FleetLatency::default()
+    };
+    let Some(folder) = board.folder.get().cloned() else {
+        return Ok(answer(&page));
+    };
+    let (order, skip) = (
+        query.order.unwrap_or(Order::Troubled),
+        query.skip.0 as usize,
+    );
+    let read = move |_: &Path| {
+        let mut members = members(&board, &fleet);
+        (page.recorded, page.count) = (true, members.len());
+        if members.len() > MAX_RANKED {
+            members = worst_at_end(&folder, &members, tier, &times, order)?;
+        }
+        page.ranked = members.len();
+        (page.graphs, page.damage) =
+            graphs(&folder, &members, tier, &times, order, skip..skip + GRAPHS)?;
+        Ok(page)
+    };
+    Ok(answer(&read_history(&shared, read).await?))
+}
+
+fn members(board: &LatencyBoard, fleet: &Fleet) -> Vec<Member> {
+    let outline = board.outline.load();
+    let hosts = || fleet.iter().map(|(_, target)| target);
+    if !outline.sites.is_empty() {
+        let sites = outline.sites.iter();
+        sites
+            .map(|[name, value]| Member::zone(&[(name, value)]))
+            .collect()
+    } else if fleet.len() <= MAX_HOSTS
+        && hosts().all(|host| board.records_hosts(fleet.class_of(host)))
+    {
+        hosts()
+            .map(|host| Member::host(&fleet.id_of(host)))
+            .collect()
+    } else {
+        outline
+            .groups
+            .iter()
+            .map(|name| Member::group(name))
+            .collect()
+    }
+}
+
+/// Returns the [`MAX_RANKED`] members that rank first at the end of `times`.
+fn worst_at_end(
+    folder: &Path,
+    members: &[Member],
+    tier: Tier,
+    times: &Range<u64>,
+    order: Order,
+) -> io::Result<Vec<Member>> {
+    let keys: Vec<_> = members.iter().map(|member| member.series.key()).collect();
+    let end = times.end.saturating_sub(DECIDING_STEPS * tier.step)..times.end;
+    let ranked = rank(folder, &keys, tier, end, order, &mut DamagedFiles::new())?;
+    let worst = ranked.into_iter().take(MAX_RANKED);
+    Ok(worst.map(|(at, _)| members[at].clone()).collect())
+}

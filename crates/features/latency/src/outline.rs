@@ -1,0 +1,27 @@
+//! The largest parts of the fleet, which have a graph on the front screen of the web UI.
+//!
+//! The sampler lists them while it assigns hosts to series, so no request has to visit every host.
+
+use std::collections::BTreeSet;
+
+use heartprobe_fleet::{Fleet, Target};
+
+/// The sites and the groups that have hosts on this monitor.
+#[derive(Debug, Default)]
+pub struct Outline {
+    /// The name and the value of the first label of `topology`.
+    pub sites: BTreeSet<[String; 2]>,
+    pub groups: BTreeSet<String>,
+}
+
+impl Outline {
+    /// Adds the site and the group of a target.
+    pub fn add(&mut self, fleet: &Fleet, target: &Target, topology: &[String]) {
+        if let Some(name) = topology.first()
+            && let Some(value) = fleet.label_of(target, name)
+        {
+            self.sites.insert([name.clone(), value.to_owned()]);
+        }
+        self.groups.insert(fleet.group_of(target).name.to_string());
+    }
+}
