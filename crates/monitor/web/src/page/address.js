@@ -46,6 +46,18 @@ export function addressOf({ page = 'fleet', group, target, label, state, text, m
     return address;
 }
 
+/** Gives the address of a host or a part of the fleet the time range of the current one, unless it has another. */
+export function keepRange(href) {
+    const [address, current] = [new URL(href), new URL(location)];
+    const hasGraphs = ({ pathname }) => pathname === ROOT.pathname || pathname.startsWith(`${ROOT.pathname}targets/`);
+    if (hasGraphs(address) && hasGraphs(current) && [null, current.searchParams.get('since')].includes(address.searchParams.get('since'))) {
+        for (const name of ['since', 'until', 'at'].filter((name) => current.searchParams.has(name))) {
+            address.searchParams.set(name, current.searchParams.get(name));
+        }
+    }
+    return address;
+}
+
 /** Returns the selector for a label, with quotes where the value could be read as something else. */
 export function selectorOf(name, value) {
     return `${name}=${/[,="']|^[\s~]|\s$/.test(value) ? JSON.stringify(value) : value}`;
@@ -65,7 +77,7 @@ export function followAddress(show) {
         const isPlain = !(event.ctrlKey || event.metaKey || event.shiftKey || event.altKey || event.button);
         if (link && isPlain && isOurs(new URL(link.href))) {
             event.preventDefault();
-            go(link.href);
+            go(link.closest('main') ? keepRange(link.href) : link.href);
             scrollTo(0, 0);
         }
     });

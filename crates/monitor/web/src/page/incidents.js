@@ -4,6 +4,7 @@ import { addressOf } from './address.js';
 import { ask } from './api.js';
 import { table } from './table.js';
 import { duration, element, number, showParts, since, update } from './text.js';
+import { summaryIn } from './time-zone.js';
 
 /** How many new incidents have a headline, and how many older ones follow them. */
 const HEADLINES = { new: 10, older: 3 };
@@ -27,9 +28,12 @@ const [headlines, page] = ['#headlines', '#page'].map((selector) => document.que
  * @param {Incident} incident
  * @returns {HTMLElement}
  */
-export function severityMark({ severity, until, ended, withdrawn, continued }) {
+export function severityMark({ severity, until, ended, withdrawn, continued, ending }) {
     if (until && (withdrawn > 0 || continued)) {
         return element('span', { className: 'state unknown' }, withdrawn > 0 ? 'silenced' : 'continued');
+    }
+    if (until && ending === 'usual') {
+        return element('span', { className: 'state unknown' }, 'now usual');
     }
     const colour = until ? 'up' : { critical: 'dead', warning: 'overloaded', info: 'unknown' }[severity];
     return element('span', { className: `state ${colour}` }, ended ? 'ended' : until ? 'recovered' : severity);
@@ -38,9 +42,11 @@ export function severityMark({ severity, until, ended, withdrawn, continued }) {
 /**
  * Returns the monitor's sentence without the scope, which the page shows beside it.
  * @param {Incident} incident
+ * @param {string} [timeZone] By default the browser's.
  * @returns {string}
  */
-export function symptom({ scope, summary, tally }) {
+export function symptom(incident, timeZone) {
+    const [{ scope, tally }, summary] = [incident, summaryIn(incident, timeZone)];
     const text = summary.startsWith(scope) ? summary.slice(scope.length).replace(/^:? /, '') : summary;
     // The total held only when the alert was sent.
     return tally && text.endsWith(tally) ? text.slice(0, -tally.length).replace(/[,;] $/, '') : text;
@@ -106,7 +112,7 @@ export function show({ incidents, next }, view) {
     const row = (incident) => {
         const began = new Date(incident.since);
         const lasted = incident.until ? duration((new Date(incident.until) - began) / 1000) : '';
-        return [severityMark(incident), incidentLink(incident), symptom(incident), TIME.format(began), lasted];
+        return [severityMark(incident), incidentLink(incident), symptom(incident), (incident.onset === 'noticed' ? 'noticed at ' : '') + TIME.format(began), lasted];
     };
     const list = (title, wanted) => [wanted, () => table(title, ['Status', 'Scope', 'What', 'Began', 'Lasted'], wanted.map(row))];
     const note = incidents.length === 0 ? 'No incident in this period.' : next ? `These are the newest ${LISTED}.` : '';

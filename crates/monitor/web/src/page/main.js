@@ -16,6 +16,7 @@ import { refresh } from './refresh.js';
 import * as services from './services.js';
 import * as target from './target.js';
 import { updateAges } from './text.js';
+import { setDemo } from './time-range.js';
 import { setTopology } from './zones.js';
 
 /** Each has a function `load`, which asks for what a view needs, and `show`, which shows it. */
@@ -77,6 +78,7 @@ async function loadReport() {
         location.reload();
     }
     setTopology(answer.topology);
+    setDemo(Boolean(answer.demo));
     return answer;
 }
 

@@ -1,6 +1,6 @@
 // The map: a cell for each host, so that one looks at the whole fleet. Where hosts share a cell, it shows the worst of them.
 
-import { addressOf, go } from './address.js';
+import { addressOf, go, keepRange } from './address.js';
 import { ask } from './api.js';
 import { showHeat } from './heat.js';
 import { arrange, cellAt, cornerOf, neighbour } from './layout.js';
@@ -116,7 +116,7 @@ async function targetOf({ block, cell }) {
 async function open(cell) {
     const target = await targetOf(cell);
     if (target) {
-        go(addressOf(target));
+        go(keepRange(addressOf(target)));
     }
 }
 
@@ -147,7 +147,7 @@ canvas.addEventListener('click', (event) => {
         open(cell);
     } else if (label) {
         const chosen = 'selector' in label ? { label: label.selector } : { group: view.group ? '' : label.name };
-        go(addressOf({ ...view, ...chosen }));
+        go(keepRange(addressOf({ ...view, ...chosen })));
     }
 });
 frame.addEventListener('scroll', () => requestAnimationFrame(() => painter.paint(frame.scrollTop)));

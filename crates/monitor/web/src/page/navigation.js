@@ -1,13 +1,15 @@
 // The line at the top: which monitor this is, its views, and links to other programs.
 
 import { element, update } from './text.js';
+import { LOCAL_ZONE } from './time-zone.js';
 
-const [name, links, timing, story] = ['#monitor', '#links', '#timing', '#story'].map((selector) => document.querySelector(selector));
+const [name, links, timing, zone, story] = ['#monitor', '#links', '#timing', '#zone', '#story'].map((selector) => document.querySelector(selector));
 
 /** Marks the link to this view, and shows the links of `--web.external-links` that fit it. */
 export function showNavigation(report, view) {
     name.textContent = report.name ?? location.host;
     showLine(timing, report.timing && `Replies are ${report.timing}`);
+    showLine(zone, `Times are in ${(view.page === 'report' && view.zone) || LOCAL_ZONE}`);
     showLine(story, report.demo);
     for (const link of document.querySelectorAll('#views a')) {
         const { page } = link.dataset;

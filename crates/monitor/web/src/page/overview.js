@@ -9,6 +9,7 @@ import { askHosts, showHosts } from './hosts.js';
 import { askHeadlines, showHeadlines } from './incidents.js';
 import { showMap } from './map.js';
 import { incidentsIn, showPlace } from './place.js';
+import { askSites, showSites } from './sites.js';
 import { askSmoke, smokeSection, smokeSignature } from './smoke.js';
 import { askGrid, gridSection, gridSignature } from './smoke-grid.js';
 import { SHOWN_NOT_UP, stateName } from './states.js';
@@ -37,7 +38,9 @@ export function load(view, _, monitor) {
     const delays = askDelays(view);
     const hosts = delays.then(({ targets }) => askHosts(view, targets));
     const ofGroups = view.group && !view.label ? askFleetDelays({}) : delays;
-    return Promise.all([hosts, askCommon(view), askChanges(view), askHeadlines(view), zones, askSmoke(view), askGrid(view), delays, ofGroups]);
+    // The usual range depends on the monitor.
+    const [smoke, grid, sites] = [askSmoke, askGrid, askSites].map((askFor) => monitor.then(() => askFor(view)));
+    return Promise.all([hosts, askCommon(view), askChanges(view), askHeadlines(view), zones, smoke, grid, delays, ofGroups, sites]);
 }
 
 /** Shows the lists. */
@@ -48,6 +51,7 @@ export function show([hosts, common, changes, incidents, zones, smoke, grid, del
     showArrangements(view);
     known = zones && { zones, key: zonesKey(view) };
     showZones(view);
+    showSites(zones ?? [], incidents.incidents);
     update(graph, [[smokeSignature(smoke), () => smokeSection(smoke, counts.parentElement.clientWidth)]]);
     update(graphs, [[gridSignature(grid), () => gridSection(grid, counts.parentElement.clientWidth)]]);
     showHosts(hosts, view);

@@ -96,13 +96,16 @@ function parseColour(text) {
     return (blue << 16) | (green << 8) | red;
 }
 
-/** Writes the name of each group above it. */
+/** Writes the name of each group above it. A line of racks names each site once. */
 function label(pen, groups, { blocks }, top, style) {
     pen.setTransform(devicePixelRatio, 0, 0, devicePixelRatio, 0, 0);
-    pen.font = `12px ${style.fontFamily}`;
     pen.fillStyle = style.getPropertyValue('--ink');
     for (const { group, x, y, width } of blocks) {
-        pen.fillText(shortened(pen, groups[group].name, width), x, y - top - 6);
+        const { name, labels = [] } = groups[group];
+        const site = labels.length > 1 && labels[0][1];
+        const isSameSite = site && site === groups[group - 1]?.labels[0][1];
+        pen.font = `${site && !isSameSite ? 'bold ' : ''}12px ${style.fontFamily}`;
+        pen.fillText(shortened(pen, isSameSite && x > 0 ? name.slice(site.length + 1) : name, width), x, y - top - 6);
     }
 }
 

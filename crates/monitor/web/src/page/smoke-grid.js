@@ -1,9 +1,9 @@
 // The overview of a group or zone: a small smoke graph for each of its hosts or zones, the worst first.
 
-import { addressOf } from './address.js';
+import { addressOf, keepRange } from './address.js';
 import { choice, withParameters } from './choices.js';
-import { askHistory, historyParameters } from './smoke.js';
-import { millis, percent, smallPlot } from './smoke-plot.js';
+import { askHistory, fitted, historyParameters } from './smoke.js';
+import { percent, recordedMillis, smallPlot } from './smoke-plot.js';
 import { element, number } from './text.js';
 import { selectorOfZone } from './zones.js';
 
@@ -14,7 +14,7 @@ const GRAPHS = 24;
 const WIDTH = { usual: 230, phone: 140 };
 const GAP = 16;
 
-const ORDERS = { worst: 'worst first', slowest: 'slowest first' };
+const ORDERS = { worst: 'worst first', changed: 'delay changed', slowest: 'slowest first' };
 
 /** @typedef {{ group: ?string, target: ?string, zone: string[][], down: number, loss: number, highest_median_seconds: ?number,
  *     steps: import('./smoke-plot.js').Step[] }} Graph */
@@ -42,7 +42,7 @@ export async function askGrid(view) {
  */
 export function gridSignature(grid) {
     const graphs = grid?.report?.graphs.map(({ steps, ...graph }) => [graph, steps.at(-1)]);
-    return JSON.stringify([grid?.parameters, grid?.problem, grid?.report?.ranked, graphs, innerWidth]);
+    return JSON.stringify([location.search, grid?.parameters, grid?.problem, grid?.report?.ranked, graphs, innerWidth]);
 }
 
 /**
@@ -66,24 +66,23 @@ export function gridSection(grid, width) {
         return element('div', { hidden: true });
     }
     const count = Math.max(1, Math.floor((width + GAP) / ((width < 2 * WIDTH.usual + GAP ? WIDTH.phone : WIDTH.usual) + GAP)));
-    const cards = report.graphs.map((graph) => card(graph, report, parameters, (width + GAP) / count - GAP));
+    const cards = report.graphs.map((graph) => card(graph, fitted(report, report.graphs), (width + GAP) / count - GAP));
     const list = element('ol', { className: 'graphs' }, ...cards);
     Object.assign(list.style, { gridTemplateColumns: `repeat(${count}, minmax(0, 1fr))`, gap: `${GAP}px` });
     const head = element('div', { className: 'smoke-head' }, element('h2', {}, `By ${report.of === 'hosts' ? 'host' : 'zone'}`), choices(report, parameters));
-    return section(head, list, pages(report, Number(parameters.skip ?? 0)), ...notes(report, parameters).map(note));
+    return section(head, list, pages(report, Number(parameters.skip ?? 0), GRAPHS), ...notes(report, parameters).map(note));
 }
 
 /**
  * Returns a graph with its name and its figures. It leads to the large graph of the same time.
  * @param {Graph} graph
  * @param {Overview} report
- * @param {Record<string, string>} parameters
  * @param {number} width
  * @returns {HTMLElement}
  */
-function card(graph, report, { since, until }, width) {
+function card(graph, report, width) {
     const { group, target, zone, steps } = graph;
-    const href = withParameters({ since, until }, addressOf(target ? { group, target } : { label: selectorOfZone(zone) }));
+    const href = keepRange(addressOf(target ? { group, target } : { label: selectorOfZone(zone) }));
     const name = target ?? zone.map(([, value]) => value).join(' ');
     const title = element('b', { title: target ? `${group}/${target}` : name }, name);
     return element('li', {}, element('a', { href }, title, figures(graph), smallPlot({ ...report, steps }, width)));
@@ -97,7 +96,7 @@ function figures({ down, loss, highest_median_seconds: highest, steps }) {
     const parts = [
         down > 0 && element('span', { className: 'state down' }, `down ${percent(down)}`),
         loss >= 0.001 && element('span', { className: 'state loss' }, `loss ${percent(loss)}`),
-        highest !== null && element('span', {}, `at worst ${millis(highest)}`),
+        highest !== null && element('span', {}, `at worst ${recordedMillis(highest)}`),
         steps.length === 0 && element('span', {}, 'nothing recorded'),
     ];
     return element('span', { className: 'figures' }, ...parts.filter(Boolean));
@@ -117,20 +116,21 @@ function choices(report, { order: chosen = 'worst' }) {
 
 /**
  * Returns the links to the previous and the next graphs.
- * @param {Overview} report
+ * @param {{ ranked: number, graphs: Graph[] }} report
  * @param {number} skip
+ * @param {number} size How many graphs a page has.
  * @returns {HTMLElement}
  */
-function pages({ ranked, graphs }, skip) {
+export function pages({ ranked, graphs }, skip, size) {
     const link = (name, first) => {
         const created = choice(withParameters({ skip: first > 0 ? String(first) : '' }), name, false);
-        created.addEventListener('click', () => document.querySelector('#graphs').scrollIntoView());
+        created.addEventListener('click', () => document.querySelector(':is(#sites, #graphs):has(section)').scrollIntoView());
         return created;
     };
     const last = skip + graphs.length;
     const parts = [
         graphs.length > 0 && graphs.length < ranked && `${number(skip + 1)} to ${number(last)} of ${number(ranked)}`,
-        skip > 0 && link('previous', Math.min(skip, ranked) - GRAPHS),
+        skip > 0 && link('previous', Math.min(skip, ranked) - size),
         last < ranked && link('next', last),
     ];
     return element('nav', { className: 'choices', ariaLabel: 'Further graphs' }, ...parts.filter(Boolean));

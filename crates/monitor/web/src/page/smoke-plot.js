@@ -2,7 +2,10 @@
 
 import { addressOf } from './address.js';
 import { svg } from './chart.js';
+import { quantile, rttScale } from './smoke-scale.js';
 import { element } from './text.js';
+import { markedTime } from './time-range.js';
+import { summaryIn } from './time-zone.js';
 
 /** Where the parts are, in pixels: the lane of incidents, the round-trip times, the loss, and the labels of the times. */
 const LANE = [2, 10];
@@ -33,14 +36,20 @@ const DATE = new Intl.DateTimeFormat(undefined, { month: 'short', day: 'numeric'
 /** @type {(seconds: number) => string} */
 export const millis = (seconds) => `${Number((1e3 * seconds).toPrecision(3))} ms`;
 
+/** The history stores longer round trips as this time, s. */
+const MAX_RTT = 4.29;
+
+/** @type {(seconds: number) => string} */
+export const recordedMillis = (seconds) => (seconds >= MAX_RTT ? 'at least ' : '') + millis(seconds);
+
 /** @type {(fraction: number) => string} */
 export const percent = (fraction) => `${Number((100 * fraction).toPrecision(2))} %`;
 
 /** @type {(text: string) => number} */
 const widthOf = (text) => Math.ceil(RULER.measureText(text).width);
 
-/** @type {(edges: number[], most: number) => (value: number) => number} */
-const scale = ([top, bottom], most) => (value) => bottom - (bottom - top) * Math.min(1, value / most);
+/** @type {(edges: number[], values: number[]) => (value: number) => number} */
+const scale = ([top, bottom], [least, most]) => (value) => bottom - (bottom - top) * Math.min(1, Math.max(0, (value - least) / (most - least)));
 
 /** @typedef {{ since: number, until: number, left: number, width: number, x: (time: number) => number }} TimeAxis */
 
@@ -53,13 +62,13 @@ const scale = ([top, bottom], most) => (value) => bottom - (bottom - top) * Math
  */
 export function plot(report, width, zoom) {
     const steps = columns(report, width);
-    const topRtt = rttScale(steps);
+    const [low, high] = rttScale(steps, false);
     // A single host is down or not, so its downtime needs no scale.
     const bad = ({ loss, down }) => (report.scope.startsWith('target=') ? loss : down + (1 - down) * loss);
     const topLoss = [0.02, 0.1, 0.2, 0.5].find((top) => steps.every((step) => bad(step) <= top)) ?? 1;
-    const [yRtt, yLoss] = [scale(RTT, topRtt), scale(LOSS, topLoss)];
+    const [yRtt, yLoss] = [scale(RTT, [low, high]), scale(LOSS, [0, topLoss])];
     const levels = [
-        ...[0, 0.25, 0.5, 0.75, 1].map((part) => [yRtt(part * topRtt), millis(part * topRtt)]),
+        ...[0, 0.25, 0.5, 0.75, 1].map((part) => low + part * (high - low)).map((rtt) => [yRtt(rtt), millis(rtt)]),
         ...[0, 0.5, 1].map((part) => [yLoss(part * topLoss), percent(part * topLoss)]),
     ];
     const axis = timeAxis(report, levels, width);
@@ -73,14 +82,18 @@ export function plot(report, width, zoom) {
         ...levels.flatMap((one) => level(one, axis)),
         ...timeLabels(axis, [RTT, LOSS], HEIGHT),
         ...smoke(steps, x, yRtt, yLoss),
+        ...marker(axis, RTT[0], LOSS[1]),
         cursor,
         ...incidentMarks(report.incidents, x, axis.until),
     );
-    const readout = element('p', { className: 'readout' }, overall);
+    const stepAt = (time) => steps.find((step) => step.from <= time && time < step.to);
+    const marked = stepAt(markedTime());
+    const resting = marked ? describe(marked) : overall;
+    const readout = element('p', { className: 'readout' }, resting);
     followPointer(drawn, axis, {
         show: (from, to) => {
-            const step = steps.find((step) => step.from <= to && to < step.to);
-            readout.textContent = step ? describe(step) : overall;
+            const step = stepAt(to);
+            readout.textContent = step ? describe(step) : resting;
             cursor.setAttribute('x', x(to < from ? to : from));
             cursor.setAttribute('width', Number.isNaN(to) ? 0 : Math.max(1, Math.abs(x(to) - x(from))));
         },
@@ -90,20 +103,20 @@ export function plot(report, width, zoom) {
 }
 
 /**
- * Returns a small graph for an overview. All of them have the same scale of loss, a square root, which shows 1 % as well as 100 %.
+ * Returns a small graph for an overview. All of them have the same scale of loss, a cube root, which shows 1 % as well as 100 %.
  * @param {{ since: string, until: string, step_seconds: number, steps: Step[] }} report
  * @param {number} width
  * @returns {SVGElement}
  */
 export function smallPlot(report, width) {
     const steps = columns(report, width);
-    const topRtt = rttScale(steps);
-    const [yRtt, yRoot] = [scale(SMALL.rtt, topRtt), scale(SMALL.loss, 1)];
-    const yLoss = (fraction) => yRoot(Math.sqrt(fraction));
-    const top = steps.some((step) => step.rtt_seconds) ? millis(topRtt) : '';
-    const levels = [[yRtt(topRtt), top], [yRtt(0), top && '0'], [yLoss(0), '']];
+    const [low, high] = rttScale(steps, true);
+    const [yRtt, yRoot] = [scale(SMALL.rtt, [low, high]), scale(SMALL.loss, [0, 1])];
+    const yLoss = (fraction) => yRoot(Math.cbrt(fraction));
+    const top = steps.some((step) => step.rtt_seconds) ? millis(high) : '';
+    const levels = [[yRtt(high), top], [yRtt(low), top && (low > 0 ? millis(low) : '0')], [yLoss(0), '']];
     // Graphs below each other have the same times at the same places, unless a label is unusually long.
-    const axis = timeAxis(report, [...levels, [0, '0000 ms']], width);
+    const axis = timeAxis(report, [...levels, [0, '0.000 ms']], width);
     return svg(
         'svg',
         { class: 'plot', viewBox: `0 0 ${width} ${SMALL.height}`, 'aria-hidden': true },
@@ -111,6 +124,7 @@ export function smallPlot(report, width) {
         ...levels.flatMap((one) => level(one, axis)),
         ...timeLabels(axis, [SMALL.rtt, SMALL.loss], SMALL.height),
         ...smoke(steps, axis.x, yRtt, yLoss),
+        ...marker(axis, SMALL.rtt[0], SMALL.loss[1]),
     );
 }
 
@@ -193,24 +207,15 @@ function columns({ since, until, step_seconds: seconds, steps }, width) {
 }
 
 /**
- * Returns the top of the scale of round-trip times. Rare peaks are cut off, so that they do not flatten the rest.
- * @param {Step[]} steps
- * @returns {number}
+ * Returns a line at the time that the reader has typed, if the graph has that time.
+ * @param {TimeAxis} axis
+ * @param {number} top
+ * @param {number} bottom
+ * @returns {SVGElement[]}
  */
-function rttScale(steps) {
-    const high = (at, part) => quantile(steps.flatMap((step) => step.rtt_seconds?.[at] ?? []), part) ?? 0.001;
-    const most = Math.max(1e-5, 1.1 * high(2, 0.995), Math.min(high(4, 0.95), 3 * high(2, 0.95)));
-    const decade = 10 ** Math.floor(Math.log10(most));
-    return decade * [1.2, 1.6, 2, 3, 4, 6, 8, 10].find((factor) => factor * decade >= most);
-}
-
-/**
- * @param {number[]} values
- * @param {number} part
- * @returns {number | undefined}
- */
-function quantile(values, part) {
-    return values.sort((one, other) => one - other)[Math.floor(part * values.length)];
+function marker({ since, until, x }, top, bottom) {
+    const time = markedTime();
+    return since <= time && time <= until ? [svg('path', { class: 'marker', d: `M${x(time)} ${top}V${bottom}` })] : [];
 }
 
 /**
@@ -232,7 +237,7 @@ function level([y, text], { left, width }) {
  */
 function timeLabels({ since, until, left, width, x }, [rtt, loss], height) {
     // A small graph needs two labels to show its scale, so they are closer there.
-    const spacing = widthOf(DATE.format(since)) + (height < HEIGHT ? 1.5 : 5) * PADDING;
+    const spacing = widthOf(DATE.format(since)) + (height < HEIGHT && width < 400 ? 1.5 : 5) * PADDING;
     const least = ((until - since) / 60_000 / (width - left)) * spacing;
     const minutes = TICKS.find((tick) => tick >= least) ?? least;
     const time = new Date(since);
@@ -267,7 +272,8 @@ function timeLabels({ since, until, left, width, x }, [rtt, loss], height) {
  * @returns {SVGElement[]}
  */
 function incidentMarks(incidents, x, now) {
-    const mark = ({ id, summary, severity, since, until }) => {
+    const mark = (incident) => {
+        const [{ id, severity, since, until }, summary] = [incident, summaryIn(incident)];
         const [from, to] = [x(Date.parse(since)), x(until ? Date.parse(until) : now)];
         const width = Math.max(4, to - from);
         const shape = { class: severity === 'critical' ? 'dead' : 'overloaded', x: to - width, y: LANE[0], width, height: LANE[1], rx: 2 };
@@ -314,7 +320,7 @@ function followPointer(drawn, { since, until, left, width }, { show, zoom }) {
  */
 function describe({ from, rtt_seconds: rtt, loss, down, maintenance }) {
     const parts = [
-        rtt ? `median ${millis(rtt[2])}, 90 % between ${millis(rtt[0])} and ${millis(rtt[4])}` : 'no reply',
+        rtt ? `median ${recordedMillis(rtt[2])}, 90 % between ${millis(rtt[0])} and ${recordedMillis(rtt[4])}` : 'no reply',
         loss !== null && `loss ${percent(loss)}`,
         down > 0 && `down ${percent(down)}`,
         maintenance && 'maintenance',
@@ -334,7 +340,7 @@ function describeAll(steps) {
     }
     const mean = losses.reduce((sum, loss) => sum + loss) / losses.length;
     const loss = mean > 0 ? `loss ${percent(mean)}, at worst ${percent(Math.max(...losses))}` : 'no loss';
-    return `Median ${millis(quantile(medians, 0.5))}, at worst ${millis(Math.max(...medians))} · ${loss}`;
+    return `Median ${recordedMillis(quantile(medians, 0.5))}, at worst ${recordedMillis(Math.max(...medians))} · ${loss}`;
 }
 
 /**

@@ -2,17 +2,16 @@
 
 import { go } from './address.js';
 import { Problem, ask } from './api.js';
-import { choice, withParameters } from './choices.js';
 import { plot } from './smoke-plot.js';
 import { duration, element, number } from './text.js';
-
-/** The ranges that are offered. */
-const RANGES = { '1h': 'hour', '3h': '3 hours', '24h': 'day', '7d': 'week', '30d': 'month', '365d': 'year' };
-const USUAL_RANGE = '3h';
+import { rangeChoices, usualRange, withRange } from './time-range.js';
 
 const PERIODS = { 1: 'day', 30: 'month', 365: 'year' };
 
-/** A graph is loaded again after so many ms. */
+/** A graph has room for at least so many steps. */
+const MIN_STEPS = 12;
+
+/** A graph is loaded again after so many ms, or sooner if its steps are shorter. */
 const FRESH = 20_000;
 
 /** @typedef {{ group?: string, target?: string, label?: string, since?: string, until?: string }} View */
@@ -36,7 +35,7 @@ export async function askSmoke(view) {
  * @returns {View}
  */
 export function historyParameters({ group, target, label, since, until }) {
-    return { group, target, label, since: since || (until ? '' : USUAL_RANGE), until };
+    return { group, target, label, since: since || (until ? '' : usualRange()), until };
 }
 
 /**
@@ -48,7 +47,8 @@ export function historyParameters({ group, target, label, since, until }) {
 export async function askHistory(path, all) {
     const parameters = Object.fromEntries(Object.entries(all).filter(([, value]) => value));
     const last = answers.get(path);
-    if (JSON.stringify(last?.parameters) !== JSON.stringify(parameters) || Date.now() - last.at > FRESH) {
+    const fresh = Math.min(FRESH, 500 * (last?.report?.step_seconds ?? Infinity));
+    if (JSON.stringify(last?.parameters) !== JSON.stringify(parameters) || Date.now() - last.at > fresh) {
         const answer = await ask(path, parameters).then(
             (report) => ({ report }),
             (problem) => {
@@ -65,12 +65,27 @@ export async function askHistory(path, all) {
 }
 
 /**
+ * Lets a report begin with the first step of its graphs, unless the reader has chosen a range. A
+ * new monitor's few minutes would otherwise be a sliver.
+ * @template {{ since: string, until: string, step_seconds: number }} Report
+ * @param {Report} report
+ * @param {{ steps: { time: string }[] }[]} graphs
+ * @returns {Report}
+ */
+export function fitted(report, graphs) {
+    const firsts = graphs.flatMap(({ steps }) => (steps.length > 0 ? Date.parse(steps[0].time) : []));
+    const first = Math.min(...firsts, Date.parse(report.until) - MIN_STEPS * 1e3 * report.step_seconds);
+    const isChosen = /[?&](since|until)=/.test(location.search);
+    return isChosen || first <= Date.parse(report.since) ? report : { ...report, since: new Date(first).toISOString() };
+}
+
+/**
  * Returns what changes whenever the section of a graph does.
  * @param {?Smoke} smoke
  * @returns {string}
  */
 export function smokeSignature(smoke) {
-    return JSON.stringify([smoke?.parameters, smoke?.report?.steps.at(-1), smoke?.report?.incidents, smoke?.report?.shard, smoke?.report?.observers, smoke?.problem, innerWidth]);
+    return JSON.stringify([location.search, smoke?.parameters, smoke?.report?.steps.at(-1), smoke?.report?.incidents, smoke?.report?.shard, smoke?.report?.observers, smoke?.problem, innerWidth]);
 }
 
 /**
@@ -93,9 +108,9 @@ export function smokeSection(smoke, width) {
     if (problem || report.steps.length === 0) {
         return section(head, element('p', { className: 'note' }, problem ?? report.damage ?? 'Nothing was recorded in this time. A step is added each minute.'));
     }
-    const zoom = (since, until) => go(withParameters({ since: since.toISOString(), until: until.toISOString(), skip: '' }));
+    const zoom = (since, until) => go(withRange({ since: since.toISOString(), until: until.toISOString() }));
     const damage = report.damage ? [element('p', { className: 'note' }, `${report.damage}.`)] : [];
-    return section(head, plot(report, width, zoom), availability(report.availability), ...damage);
+    return section(head, plot(fitted(report, [report]), width, zoom), availability(report.availability), ...damage);
 }
 
 /**
@@ -120,10 +135,9 @@ function shardNotes(report, { group, target }) {
  * @returns {HTMLElement}
  */
 function ranges(parameters) {
-    const link = ([since, name]) => choice(withParameters({ since, until: '', skip: '' }), name, since === parameters.since && !parameters.until);
     const numbers = new URL(`api/v1/latency?${new URLSearchParams({ ...parameters, format: 'csv' })}`, document.baseURI);
     const csv = element('a', { href: numbers, download: 'latency.csv' }, 'CSV');
-    return element('nav', { className: 'choices', ariaLabel: 'Range of the graph' }, ...Object.entries(RANGES).map(link), csv);
+    return rangeChoices(parameters, csv);
 }
 
 /**

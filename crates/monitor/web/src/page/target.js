@@ -25,10 +25,10 @@ const page = document.querySelector('#page');
 let missing = null;
 
 /** Asks for a target and its changes. One that was removed has only these. */
-export async function load(view, fleet) {
+export async function load(view, fleet, monitor) {
     const { group, target } = view;
     const path = ['targets', group, target].map(encodeURIComponent).join('/');
-    const [found, changes, smoke] = await Promise.all([find(path, fleet), askChanges({ group, target }), askSmoke(view)]);
+    const [found, changes, smoke] = await Promise.all([find(path, fleet), askChanges({ group, target }), monitor.then(() => askSmoke(view))]);
     if (!found && !changes.length) {
         throw missing.problem;
     }
@@ -108,7 +108,8 @@ function properties(found) {
     ];
     return list([
         ['address', found.address ?? 'not known'],
-        ['last round trip', found.rtt_seconds !== null && milliseconds(found.rtt_seconds)],
+        ['last round trip', found.rtt_seconds !== null && delayText(found.rtt_seconds)],
+        ['spent in the host', hostTime(found)],
         ['usual round trip', found.usual_rtt_seconds !== null && milliseconds(found.usual_rtt_seconds)],
         ['jitter', delayText(found.jitter_seconds)],
         ['loss', lossText(found.loss)],
@@ -119,6 +120,12 @@ function properties(found) {
         ['memory used', !isSilent && percent(found.memory_used)],
         ...Object.entries(found.labels).map(others),
     ]);
+}
+
+/** An agent reports when it received a ping and when it replied. */
+function hostTime({ host_time_seconds: own, rtt_seconds: rtt }) {
+    const isKnown = typeof own === 'number' && rtt > 0 && own <= rtt;
+    return isKnown && `${delayText(own)} of that (${lossText(own / rtt)}); the network took ${delayText(rtt - own)}`;
 }
 
 function services(services) {

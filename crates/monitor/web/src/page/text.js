@@ -16,12 +16,12 @@ export function element(name, properties = {}, ...children) {
  * changed stay, with the selection and the focus in them.
  */
 export function update(parent, children) {
+    const focused = document.activeElement;
     const known = new Map([...parent.children].map((child) => [child.signature, child]));
     const next = children.map(([signature, create]) => known.get(signature) ?? Object.assign(create(), { signature }));
     if (next.length === known.size && next.every((child, index) => child === parent.children[index])) {
         return;
     }
-    const focused = document.activeElement;
     parent.replaceChildren(...next);
     if (parent.contains(focused)) {
         focused.focus({ preventScroll: true });

@@ -87,7 +87,8 @@ export async function askZones(view) {
     zones.sort((one, other) => one.values.reduce((order, value, at) => order || NATURAL.compare(value, other.values[at]), 0));
     return zones.map(({ values, states, heat }) => {
         const zone = new Group({ group: values.filter(Boolean).join(' ') || (levels.length > 0 ? 'no label' : view.label), states, heat }, heatBounds);
-        return Object.assign(zone, { selector: selectorOfZone(values.map((value, at) => [levels[at], value])) });
+        const labels = values.map((value, at) => [levels[at], value]);
+        return Object.assign(zone, { labels, selector: selectorOfZone(labels) });
     });
 }
 

@@ -1,0 +1,191 @@
+// The graphs of the front screen: a row for each site, or without sites for each group or host.
+
+import { addressOf, keepRange } from './address.js';
+import { choice, withParameters } from './choices.js';
+import { lossText } from './measures.js';
+import { rackLinks, racksOf } from './racks.js';
+import { askHistory, fitted, historyParameters } from './smoke.js';
+import { gridSignature, pages } from './smoke-grid.js';
+import { recordedMillis, smallPlot } from './smoke-plot.js';
+import { element, number, update } from './text.js';
+import { markedTime, rangeChoices } from './time-range.js';
+import { wallTime } from './time-zone.js';
+import { selectorOfZone } from './zones.js';
+
+/** @typedef {import('./smoke-grid.js').Graph} Graph */
+/** @typedef {import('./smoke-grid.js').Overview & { recorded: boolean, count: number }} Report */
+/** @typedef {{ parameters: Record<string, string>, at: number, report?: Report, problem?: string }} Answer */
+
+/** How many rows an answer has. */
+const ROWS = 6;
+
+const ORDERS = { troubled: 'worst first', changed: 'delay changed', slowest: 'slowest first' };
+
+/** How long the rest of the page waits for the graphs, ms. */
+const PATIENCE = 500;
+
+const parent = /** @type {HTMLElement} */ (document.querySelector('#sites'));
+
+/** @typedef {{ view: object, answer: ?Answer, pending: ?Promise<void>, draw?: () => void }} Request */
+
+/** @type {Request} */
+let request = { view: {}, answer: null, pending: null };
+
+/**
+ * Asks for the rows, if the view is the whole fleet. A slow disk must not hold up the news of an
+ * outage, so a late answer is drawn when it arrives.
+ * @param {Record<string, string>} view
+ */
+export async function askSites(view) {
+    const { group, label, state, text, maintenance, sort, order, skip, isWall } = view;
+    if (group || label || state || text || maintenance || sort || isWall) {
+        request = { view, answer: null, pending: null };
+        return;
+    }
+    /** @type {Request} */
+    const own = (request = request.view === view ? request : { view, answer: null, pending: null });
+    own.pending ??= askHistory('latency/fleet', { ...historyParameters(view), order, skip })
+        .catch(() => ({ parameters: {}, problem: 'the monitor did not send them in time' }))
+        .then((answer) => {
+            Object.assign(own, { answer, pending: null });
+            request.draw?.();
+        });
+    await Promise.race([own.pending, new Promise((resolve) => setTimeout(resolve, PATIENCE))]);
+}
+
+/**
+ * Shows the rows.
+ * @param {import('./racks.js').Zone[]} zones Those of the map.
+ * @param {import('./incidents.js').Incident[]} incidents The open ones.
+ */
+export function showSites(zones, incidents) {
+    request.draw = () => draw(zones, incidents);
+    request.draw();
+}
+
+/** @type {typeof showSites} */
+function draw(zones, incidents) {
+    const { answer, pending } = request;
+    // The rows of the last range stay until the next ones arrive, so that the page does not jump.
+    parent.ariaBusy = String(Boolean(pending && !answer));
+    if (pending && !answer) {
+        return;
+    }
+    const isShown = answer && answer.report?.recorded !== false;
+    update(parent, isShown ? [[gridSignature(answer), () => section(answer)]] : []);
+    if (!answer?.report) {
+        return;
+    }
+    const report = fitted(answer.report, answer.report.graphs);
+    const graphs = inOrder(report);
+    parent.querySelectorAll('.racks').forEach((list, at) => {
+        const [site] = graphs[at].zone;
+        update(list, site ? rackLinks(racksOf(site, zones, incidents), addressOfGraph(graphs[at])) : []);
+    });
+    // Only the style sheet knows how wide a graph is. A hidden one has no width.
+    parent.querySelectorAll('.site-plot').forEach((link, at) => {
+        const width = link.clientWidth;
+        update(link, width > 0 ? [[width, () => smallPlot({ ...report, steps: graphs[at].steps }, width)]] : []);
+    });
+}
+
+/**
+ * Rows that fit on one page keep their places.
+ * @param {Report} report
+ * @returns {Graph[]}
+ */
+function inOrder({ graphs, count }) {
+    return count > ROWS ? graphs : graphs.toSorted((one, other) => nameOf(one).localeCompare(nameOf(other), 'en', { numeric: true }));
+}
+
+/** @type {(graph: Graph) => string} */
+const nameOf = ({ target, group, zone }) => target ?? group ?? zone[0][1];
+
+/** @type {(graph: Graph) => URL} */
+const addressOfGraph = ({ group, target, zone }) => keepRange(addressOf(/** @type {any} */ ({ group, target, label: selectorOfZone(zone) })));
+
+/**
+ * @param {Answer} answer
+ * @returns {HTMLElement}
+ */
+function section({ parameters, report, problem }) {
+    const first = report?.graphs[0];
+    const kind = first ? ` by ${first.zone[0]?.[0] ?? (first.target ? 'host' : 'group')}` : '';
+    const head = element('div', { className: 'smoke-head' }, element('h2', {}, `Delay and loss${kind}`), rangeChoices(parameters));
+    const notes = [
+        problem && `No graphs: ${problem}.`,
+        report?.graphs.every(({ steps }) => steps.length === 0) && 'Nothing was recorded in this time. A step is added each minute.',
+        report && report.ranked < report.count && `Of ${number(report.count)}, only the ${number(report.ranked)} that were worst at the end of this time were ranked.`,
+        report?.damage && `${report.damage}.`,
+    ];
+    return element(
+        'section',
+        { className: 'smoke' },
+        head,
+        report ? element('ol', { className: 'sites' }, ...inOrder(report).map((graph) => row(graph, report))) : null,
+        report && (report.count > ROWS || parameters.skip) ? foot(report, parameters) : null,
+        ...notes.filter(Boolean).map((text) => element('p', { className: 'note' }, text)),
+    );
+}
+
+/**
+ * @param {Report} report
+ * @param {Record<string, string>} parameters
+ * @returns {HTMLElement}
+ */
+function foot(report, { order: chosen = 'troubled', skip = '0' }) {
+    const orders = Object.entries(ORDERS).map(([order, name]) => choice(withParameters({ order, skip: '' }), name, order === chosen));
+    const choices = element('nav', { className: 'choices', ariaLabel: 'Order of the graphs' }, ...orders);
+    return element('div', { className: 'smoke-head' }, pages(report, Number(skip), ROWS), choices);
+}
+
+/**
+ * Returns a row without its graph and its racks.
+ * @param {Graph} graph
+ * @param {Report} report
+ * @returns {HTMLElement}
+ */
+function row(graph, report) {
+    const href = addressOfGraph(graph);
+    return element(
+        'li',
+        {},
+        element('div', { className: 'site-figures' }, element('a', { href }, nameOf(graph)), moment(graph, report), overall(graph)),
+        element('a', { className: 'site-plot', href, ariaLabel: `Large graph of ${nameOf(graph)}`, tabIndex: -1 }),
+        element('div', { className: 'racks' }),
+    );
+}
+
+/**
+ * Returns the figures at the time that the reader has typed, or else those of the last step.
+ * @param {Graph} graph
+ * @param {Report} report
+ * @returns {HTMLElement}
+ */
+function moment({ steps }, { step_seconds: seconds, until }) {
+    const marked = markedTime();
+    const step = steps.findLast(({ time }) => !marked || (Date.parse(time) <= marked && marked < Date.parse(time) + 1e3 * seconds));
+    if (!step) {
+        return element('span', {}, marked ? `nothing recorded at ${wallTime(marked).slice(-5)}` : 'nothing recorded');
+    }
+    const time = wallTime(Date.parse(step.time)).replace(wallTime(Date.parse(until)).slice(0, 11), '');
+    const delay = element('b', {}, step.rtt_seconds ? recordedMillis(step.rtt_seconds[2]) : 'no reply');
+    return element('span', {}, delay, step.loss === null ? '' : `, ${lossText(step.loss)} loss`, ` ${seconds > 60 ? 'from' : 'at'} ${time}`);
+}
+
+/**
+ * Returns the figures of the whole range.
+ * @param {Graph} graph
+ * @returns {HTMLElement}
+ */
+function overall({ steps, loss, down }) {
+    const medians = steps.flatMap((step) => step.rtt_seconds?.[2] ?? []);
+    const [low, high] = [Math.min, Math.max].map((end) => recordedMillis(end(...medians)));
+    return element(
+        'span',
+        { className: 'figures', title: 'The medians, the loss and the downtime in the whole range' },
+        steps.length > 0 ? element('span', {}, 'overall ', medians.length === 0 ? '' : low === high ? low : `${low.replace(' ms', '')} to ${high}`) : null,
+        loss >= 0.001 ? element('span', { className: 'state loss' }, `loss ${lossText(loss)}`) : null,
+        down > 0 ? element('span', { className: 'state down' }, `down ${lossText(down)}`) : null,
+    );
+}
