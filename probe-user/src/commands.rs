@@ -19,6 +19,7 @@ mod jobs;
 mod keygen;
 mod maintenance;
 mod mesh;
+mod period;
 #[cfg(test)]
 mod picture;
 mod ping;

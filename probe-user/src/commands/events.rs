@@ -3,11 +3,11 @@
 use std::{fmt, process::ExitCode, time::Duration};
 
 use heartprobe_history::PastEvent;
-use heartprobe_os::{program::runtime, stdout};
-use heartprobe_values::{
-    moment::with_local_offset,
-    table::{Alignment, write_table},
+use heartprobe_os::{
+    program::{refuse, runtime},
+    stdout,
 };
+use heartprobe_values::table::{Alignment, write_table};
 use heartprobe_verdicts::verdict::State;
 use heartprobe_web::api::{
     csv::csv,
@@ -16,7 +16,10 @@ use heartprobe_web::api::{
 use hyper::{Method, body::Bytes};
 use tokio::time::sleep;
 
-use super::api::{ApiArgs, ApiClient, query, read};
+use super::{
+    api::{ApiArgs, ApiClient, query, read},
+    period,
+};
 
 /// How often new events are asked for.
 const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
@@ -28,12 +31,12 @@ const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
   heartprobe events --since 2026-01-31T03:00:00Z --until 2026-01-31T04:00:00Z --state dead,zombie
   heartprobe events --follow")]
 pub struct EventsArgs {
-    /// Begin at this time: 2h for two hours ago, 2026-01-31 or '2026-01-31 03:00' in local time, or as in RFC 3339
-    #[arg(long, value_name = "TIME", value_parser = with_local_offset)]
+    /// Begin at this time: 2h for two hours ago, 03:12, 2026-01-31 or '2026-01-31 03:00' in local time, or as in RFC 3339
+    #[arg(long, value_name = "TIME")]
     since: Option<String>,
 
     /// End at this time, in the same format [default: now]
-    #[arg(long, value_name = "TIME", value_parser = with_local_offset)]
+    #[arg(long, value_name = "TIME")]
     until: Option<String>,
 
     /// Only targets of this group
@@ -71,26 +74,31 @@ pub struct EventsArgs {
 impl EventsArgs {
     /// Runs the command.
     pub fn run(self) -> anyhow::Result<ExitCode> {
+        let [since, until] = match period::read(self.since.as_deref(), self.until.as_deref(), None)
+        {
+            Ok(period) => period,
+            Err(error) => return Ok(refuse(&error)),
+        };
         let path = |limit: Option<u16>, since: Option<&str>| {
             let filters = [
                 ("limit", limit.map(|limit| limit.to_string())),
                 ("maintenance", self.maintenance.then(|| "true".to_owned())),
                 ("since", since.map(str::to_owned)),
-                ("until", self.until.clone()),
+                ("until", until.clone()),
                 ("group", self.group.clone()),
                 ("target", self.target.clone()),
                 ("state", self.state.clone()),
             ];
             format!("events?{}", query(filters))
         };
-        let first = path(self.limit, self.since.as_deref());
+        let first = path(self.limit, since.as_deref());
         if self.follow {
             // The monitor need not search its whole history each time.
             let next = path(Some(1_000), Some("1h"));
             return runtime()?.block_on(follow(&self.api, &first, &next));
         }
         if self.csv {
-            let pages = path(self.limit.or(Some(1_000)), self.since.as_deref());
+            let pages = path(self.limit.or(Some(1_000)), since.as_deref());
             let convert =
                 async |api: &ApiClient| print_pages(api, &pages, self.limit.is_none()).await;
             self.api.print_csv(&first, convert)

@@ -2,6 +2,7 @@
 
 mod clusters;
 mod detail;
+pub(super) mod summary;
 
 use std::{fmt, process::ExitCode};
 
@@ -10,15 +11,16 @@ use heartprobe_incidents::{
     text::{NAMELY, hosts},
 };
 use heartprobe_live::incidents::report::IncidentReport;
-use heartprobe_values::{
-    moment::with_local_offset,
-    table::{Alignment, write_table},
-};
+use heartprobe_os::program::refuse;
+use heartprobe_values::table::{Alignment, write_table};
 use heartprobe_web::api::incidents::IncidentPage;
 use jiff::{Timestamp, ZonedDateTime};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
-use super::api::{ApiArgs, query};
+use super::{
+    api::{ApiArgs, query},
+    period,
+};
 
 /// Show the open incidents, or those of a period: one line for each cause.
 ///
@@ -35,12 +37,12 @@ pub struct IncidentsArgs {
     /// Show this incident with its first step, timeline and hosts
     #[arg(conflicts_with_all = ["since", "until", "group", "kind", "limit", "all_clusters"], value_parser = clap::builder::NonEmptyStringValueParser::new())]
     id: Option<String>,
-    /// Also show those that ended after this time: 12h for twelve hours ago, 2026-01-31 or '2026-01-31 03:00' in local time, or as
+    /// Also show those that ended after this time: 12h for twelve hours ago, 03:12, 2026-01-31 or '2026-01-31 03:00' in local time, or as
     /// in RFC 3339
-    #[arg(long, value_name = "TIME", value_parser = with_local_offset)]
+    #[arg(long, value_name = "TIME")]
     since: Option<String>,
     /// Only those that began before this time, in the same format
-    #[arg(long, value_name = "TIME", value_parser = with_local_offset, requires = "since")]
+    #[arg(long, value_name = "TIME", requires = "since")]
     until: Option<String>,
     /// Only those with a member in this group
     #[arg(long)]
@@ -85,9 +87,14 @@ impl IncidentsArgs {
                 )
             },
         };
+        let [since, until] = match period::read(self.since.as_deref(), self.until.as_deref(), None)
+        {
+            Ok(period) => period,
+            Err(error) => return Ok(refuse(&error)),
+        };
         let filters = [
-            ("since", self.since),
-            ("until", self.until),
+            ("since", since),
+            ("until", until),
             ("group", self.group),
             ("kind", self.kind),
             ("limit", Some(self.limit.to_string())),
@@ -108,14 +115,31 @@ fn text(page: &IncidentPage, now: &ZonedDateTime, none: &str) -> String {
     let mut incidents: Vec<_> = page.incidents.iter().collect();
     incidents.sort_by_key(|incident| &incident.since);
     let rows = incidents.into_iter().map(|incident| row(incident, now));
-    let rows: Vec<_> = [HEAD.map(str::to_owned)].into_iter().chain(rows).collect();
+    let rows: Vec<_> = [head(now)].into_iter().chain(rows).collect();
     table(&rows, page.next.is_some())
 }
 
-/// The columns of a [`row`].
-const HEAD: [&str; 8] = [
-    "when", "severity", "kind", "scope", "affected", "id", "rule", "cause",
-];
+/// Returns the columns of a [`row`].
+fn head(now: &ZonedDateTime) -> [String; 8] {
+    let when = format!("when ({})", zone_name(now));
+    [
+        when.as_str(),
+        "severity",
+        "kind",
+        "scope",
+        "affected",
+        "id",
+        "rule",
+        "cause",
+    ]
+    .map(str::to_owned)
+}
+
+/// Prefers `Europe/Berlin` to `CET`, which is wrong for half of the year.
+fn zone_name(now: &ZonedDateTime) -> String {
+    let name = now.time_zone().iana_name();
+    name.map_or_else(|| now.strftime("%Z").to_string(), str::to_owned)
+}
 
 fn row(incident: &IncidentReport, now: &ZonedDateTime) -> [String; 8] {
     [

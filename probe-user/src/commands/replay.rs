@@ -27,7 +27,6 @@ use heartprobe_os::{
     stdout,
 };
 use heartprobe_time::calendar::TimeZone;
-use heartprobe_values::moment::with_local_offset;
 
 use self::{
     maintenance::Window,
@@ -63,7 +62,7 @@ pub struct ReplayArgs {
     file: Option<PathBuf>,
 
     /// Without a file, begin at this time of the monitor's history: 7d for seven days ago, or 2026-01-31
-    #[arg(long, value_name = "TIME", value_parser = with_local_offset, default_value = "30d")]
+    #[arg(long, value_name = "TIME", value_parser = super::period::start, default_value = "30d")]
     since: String,
 
     /// Output format

@@ -3,7 +3,7 @@
 use heartprobe_archive::ArchivedIncidents;
 use jiff::ZonedDateTime;
 
-use super::{HEAD, row, table};
+use super::{head, row, table};
 
 /// Returns the incidents as a table, the newest last.
 pub(super) fn text(page: &ArchivedIncidents) -> String {
@@ -13,7 +13,7 @@ pub(super) fn text(page: &ArchivedIncidents) -> String {
     let mut incidents: Vec<_> = page.incidents.iter().collect();
     incidents.sort_by_key(|one| &one.incident.since);
     let now = ZonedDateTime::now();
-    let mut rows = vec![with_cluster("cluster", HEAD.map(str::to_owned))];
+    let mut rows = vec![with_cluster("cluster", head(&now))];
     rows.extend(
         incidents
             .into_iter()

@@ -10,7 +10,7 @@ use heartprobe_values::table::{Alignment, write_table};
 use heartprobe_web::api::incidents::{IncidentDetail, IncidentMember};
 use jiff::ZonedDateTime;
 
-use super::{local, period};
+use super::{local, period, summary};
 
 /// How many members are listed, so that the first step stays on the screen.
 const LISTED: usize = 20;
@@ -19,7 +19,8 @@ const LISTED: usize = 20;
 pub(super) fn text(incident: &IncidentDetail, now: &ZonedDateTime) -> String {
     let report = &incident.report;
     let text = fmt::from_fn(|f| {
-        writeln!(f, "{} {}\n", report.severity.name(), report.summary)?;
+        let summary = summary::in_zone(report, now.time_zone());
+        writeln!(f, "{} {summary}\n", report.severity.name())?;
         write_table(f, &facts(incident, now), Alignment::Left)?;
         writeln!(f)?;
         write_table(f, &timeline(incident, now), Alignment::Left)?;
@@ -162,7 +163,7 @@ mod tests {
                 &incident,
                 &now.to_zoned_datetime(TimeZone::fixed(offset(1)))
             ),
-            r#"critical rack=r7: 80 of 81 hosts down since 04:26 UTC, behind tor-r7
+            r#"critical rack=r7: 80 of 81 hosts down since 05:26 +01, behind tor-r7
 
 first step     Check tor-r7.
 id             a1
