@@ -2,29 +2,31 @@
 
 use std::{fmt, process::ExitCode, time::Duration};
 
+use heartprobe_live::incidents::report::IncidentReport;
 use heartprobe_os::{program::refuse, stdout};
-use heartprobe_reports::{AvailabilityReport, FleetReport};
+use heartprobe_reports::{AvailabilityReport, FleetReport, NetworkReport};
 use heartprobe_time::{calendar, calendar::TimeZone};
-use heartprobe_values::{
-    moment::in_zone,
-    table::{Alignment, write_table},
-};
+use heartprobe_values::table::{Alignment, write_table};
 use heartprobe_web::api::csv::csv;
 
-use super::api::{ApiArgs, ApiClient, query};
+use super::{
+    api::{ApiArgs, ApiClient, query},
+    incidents::summary,
+    period,
+};
 
 /// Report the availability of groups, zones and targets
 ///
 /// An outage is the time in which a target was dead, a zombie or cut off. It begins when the target became critical before that, and
 /// ends when it is up or overloaded. Maintenance, the boot of a discovered target, and time that the monitor did not observe or
-/// could not judge, do not count.
+/// could not judge, do not count. The report ends with the delay and loss of each site, and with their incidents.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   heartprobe report --since 30d
   heartprobe report --month 2026-11 --time-zone Europe/Berlin --by site --objective 99.9
   heartprobe report --since 2026-01-01 --until 2026-02-01 --label 'rack=~r7|r8' --csv")]
 pub struct ReportArgs {
-    /// Begin at this time: 2h for two hours ago, 2026-01-31 or '2026-01-31 03:00', or as in RFC 3339 [default: 30d]
+    /// Begin at this time: 2h for two hours ago, 03:12, 2026-01-31 or '2026-01-31 03:00', or as in RFC 3339 [default: 30d]
     #[arg(long, value_name = "TIME")]
     since: Option<String>,
 
@@ -80,14 +82,10 @@ impl ReportArgs {
         } else {
             ("report", self.time_zone.as_deref())
         };
-        let time = |name: &str, time: Option<String>| {
-            time.map(|time| in_zone(&time, zone))
-                .transpose()
-                .map_err(|error| anyhow::anyhow!("--{name}: {error}"))
-        };
-        let (since, until) = match (time("since", self.since), time("until", self.until)) {
-            (Ok(since), Ok(until)) => (since, until),
-            (Err(error), _) | (_, Err(error)) => return Ok(refuse(&error)),
+        let [since, until] = match period::read(self.since.as_deref(), self.until.as_deref(), zone)
+        {
+            Ok(period) => period,
+            Err(error) => return Ok(refuse(&error)),
         };
         let filters = [
             (
@@ -148,7 +146,7 @@ async fn print_as_csv(
             api.url
         );
     }
-    let known = |row: [String; 15]| std::array::from_fn(|column| row[column].clone());
+    let known = |row: [String; 18]| std::array::from_fn(|column| row[column].clone());
     let rows: Vec<[String; COLUMNS]> = report.csv_rows().map(known).collect();
     stdout::print(csv(&rows))?;
     Ok(Ok(()))
@@ -164,6 +162,23 @@ fn parse_objective(text: &str) -> Result<String, String> {
 
 fn lasted(seconds: f64) -> String {
     humantime::format_duration(Duration::from_secs(seconds as u64)).to_string()
+}
+
+/// Formats a time that is summed over hosts. It is 0 only if there was none.
+fn host_hours(seconds: f64) -> String {
+    match seconds / 3_600.0 {
+        ..=0.0 => "0".to_owned(),
+        hours if hours < 0.01 => "<0.01".to_owned(),
+        hours => format!("{hours:.2}"),
+    }
+}
+
+fn summed(seconds: f64) -> String {
+    if seconds > 0.0 {
+        format!("{} host-hours", host_hours(seconds))
+    } else {
+        lasted(seconds)
+    }
 }
 
 /// Returns a fraction as a percentage that is 100 only if nothing is missing.
@@ -186,27 +201,29 @@ fn availability(of: &AvailabilityReport) -> String {
     }
 }
 
-fn row(names: [&str; 2], of: &AvailabilityReport) -> [String; 12] {
+/// Returns the row of a target, or without one the row of a whole zone or group.
+fn row(name: &str, target: Option<&str>, of: &AvailabilityReport) -> [String; 12] {
+    let total = if target.is_some() { lasted } else { summed };
     let budget = of
         .budget_left
         .zip(of.budget_left_seconds)
         .map(|(left, seconds)| {
             if left < 0.0 {
-                format!("exceeded by {}", lasted(-seconds))
+                format!("exceeded by {}", total(-seconds))
             } else {
-                format!("{:.0} % ({})", (left * 100.0).floor(), lasted(seconds))
+                format!("{:.0} % ({})", (left * 100.0).floor(), total(seconds))
             }
         });
     [
-        names[0].to_owned(),
-        names[1].to_owned(),
+        name.to_owned(),
+        target.unwrap_or("all").to_owned(),
         availability(of),
         of.outages.to_string(),
-        lasted(of.down_seconds),
+        total(of.down_seconds),
         of.mean_outage_seconds.map_or("-".to_owned(), lasted),
         lasted(of.longest_outage_seconds),
-        lasted(of.unknown_seconds),
-        lasted(of.maintenance_seconds),
+        total(of.unknown_seconds),
+        total(of.maintenance_seconds),
         percent(of.observed),
         budget.unwrap_or_default(),
         of.cause.clone().unwrap_or_default(),
@@ -252,17 +269,12 @@ fn write(f: &mut fmt::Formatter<'_>, report: &FleetReport) -> fmt::Result {
     };
     if !report.zones.is_empty() {
         let zones = report.zones.iter().map(|one| {
-            row(
-                [
-                    if one.zone.is_empty() {
-                        "(none)"
-                    } else {
-                        &one.zone
-                    },
-                    "all",
-                ],
-                &one.availability,
-            )
+            let name = if one.zone.is_empty() {
+                "(none)"
+            } else {
+                &one.zone
+            };
+            row(name, None, &one.availability)
         });
         write_table(
             f,
@@ -276,12 +288,12 @@ fn write(f: &mut fmt::Formatter<'_>, report: &FleetReport) -> fmt::Result {
     let mut rows = vec![head("group")];
     // Older monitors send no total.
     let has_total = report.groups.len() > 1 && report.target_count > 0;
-    rows.extend(has_total.then(|| row(["all", "all"], &report.total)));
+    rows.extend(has_total.then(|| row("all", None, &report.total)));
     rows.extend(
         report
             .groups
             .iter()
-            .map(|one| row([&one.group, "all"], &one.availability)),
+            .map(|one| row(&one.group, None, &one.availability)),
     );
     // The archive has no rows for targets.
     let is_partial = (1..report.target_count).contains(&report.targets.len());
@@ -292,7 +304,7 @@ fn write(f: &mut fmt::Formatter<'_>, report: &FleetReport) -> fmt::Result {
     rows.extend(
         targets
             .iter()
-            .map(|one| row([&one.id.group, &one.id.target], &one.availability)),
+            .map(|one| row(&one.id.group, Some(&one.id.target), &one.availability)),
     );
     write_table(f, &rows, Alignment::Left)?;
     if is_partial && !targets.is_empty() {
@@ -303,31 +315,83 @@ fn write(f: &mut fmt::Formatter<'_>, report: &FleetReport) -> fmt::Result {
             report.target_count
         )?;
     }
-    write_incidents(f, report, zone.as_ref())
+    let zone = zone.unwrap_or(TimeZone::UTC);
+    let outages = report.incidents.iter();
+    let outages =
+        outages.map(|one| incident_row(host_hours(one.host_seconds), &one.incident, &zone));
+    write_section(f, ["host-hours", "began", "incident"], outages)?;
+    report
+        .network
+        .iter()
+        .try_for_each(|network| write_network(f, network, &zone))
 }
 
-fn write_incidents(
+fn write_network(
     f: &mut fmt::Formatter<'_>,
-    report: &FleetReport,
-    zone: Option<&TimeZone>,
+    network: &NetworkReport,
+    zone: &TimeZone,
 ) -> fmt::Result {
-    if report.incidents.is_empty() {
+    let scopes = network.scopes.iter().map(|one| {
+        [
+            one.scope.clone(),
+            delay(one.rtt_median_seconds),
+            delay(one.rtt_p95_seconds),
+            one.loss
+                .map_or_else(|| "-".to_owned(), |loss| format!("{:.3} %", 100.0 * loss)),
+            lasted(one.observed_seconds as f64),
+        ]
+    });
+    write_section(
+        f,
+        ["network", "median ms", "p95 ms", "loss", "measured for"],
+        scopes,
+    )?;
+    let incidents = network.incidents.iter();
+    let incidents = incidents.map(|one| incident_row(one.kind.name().to_owned(), one, zone));
+    write_section(f, ["kind", "began", "incident"], incidents)?;
+    network
+        .missing
+        .iter()
+        .try_for_each(|missing| writeln!(f, "{missing}"))
+}
+
+/// Formats a delay in ms, with the three digits that the history knows.
+fn delay(seconds: Option<f64>) -> String {
+    match seconds.map(|seconds| seconds * 1e3) {
+        None => "-".to_owned(),
+        // The history stores longer round trips as this time.
+        Some(4_290.0..) => ">=4290".to_owned(),
+        Some(millis @ 100.0..) => format!("{millis:.0}"),
+        Some(millis @ 10.0..) => format!("{millis:.1}"),
+        Some(millis @ 1.0..) => format!("{millis:.2}"),
+        Some(millis) => format!("{millis:.3}"),
+    }
+}
+
+fn incident_row(first: String, incident: &IncidentReport, zone: &TimeZone) -> [String; 3] {
+    let began = incident
+        .since
+        .parse::<jiff::Timestamp>()
+        .unwrap_or_default();
+    [
+        first,
+        calendar::format(began.as_millisecond() as u64, zone, "%F %H:%M %Z"),
+        summary::in_zone(incident, zone),
+    ]
+}
+
+/// Writes a table after an empty line, unless it has no rows.
+fn write_section<const N: usize>(
+    f: &mut fmt::Formatter<'_>,
+    head: [&str; N],
+    rows: impl Iterator<Item = [String; N]>,
+) -> fmt::Result {
+    let rows: Vec<_> = std::iter::once(head.map(str::to_owned))
+        .chain(rows)
+        .collect();
+    if rows.len() == 1 {
         return Ok(());
     }
-    let mut rows = vec![["host time", "began", "incident"].map(str::to_owned)];
-    rows.extend(report.incidents.iter().map(|one| {
-        let began = one
-            .incident
-            .since
-            .parse::<jiff::Timestamp>()
-            .unwrap_or_default()
-            .as_millisecond() as u64;
-        [
-            lasted(one.host_seconds),
-            calendar::format(began, zone.unwrap_or(&TimeZone::UTC), "%F %H:%M %Z"),
-            one.incident.summary.clone(),
-        ]
-    }));
     writeln!(f)?;
     write_table(f, &rows, Alignment::Left)
 }

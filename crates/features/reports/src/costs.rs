@@ -11,7 +11,7 @@ use super::types::IncidentCost;
 /// How many incidents a report names.
 const COSTLIEST: usize = 10;
 
-fn period(incident: &Incident) -> Range<u64> {
+pub(super) fn period(incident: &Incident) -> Range<u64> {
     incident.headline.since
         ..incident
             .recovered

@@ -3,6 +3,7 @@
 #![forbid(unsafe_code)]
 
 mod costs;
+mod network;
 mod query;
 mod rows;
 mod sums;
@@ -30,8 +31,8 @@ use heartprobe_web::{
 
 use self::query::ReportQuery;
 pub use self::types::{
-    AvailabilityReport, FleetReport, GroupAvailability, IncidentCost, TargetAvailability,
-    ZoneAvailability,
+    AvailabilityReport, FleetReport, GroupAvailability, IncidentCost, NetworkReport, ScopeQuality,
+    TargetAvailability, ZoneAvailability,
 };
 
 /// How many rows of CSV are sent at once.
@@ -82,11 +83,18 @@ async fn get_report(
     );
     let (label, by) = (query.label.clone(), query.by.clone());
     let (window, live) = (time.clone(), shared.web.exporter.live.clone());
-    let outages = incidents::find(&shared, Some(time.start), usize::MAX, move |incident| {
-        costs::is_outage_in(incident, &window)
+    let found = incidents::find(&shared, Some(time.start), usize::MAX, move |incident| {
+        costs::is_outage_in(incident, &window) || network::is_degradation_in(incident, &window)
     })
     .await?;
-    let make = move |folder: &Path| sums::make(folder, &live, &query, &period, &outages, now);
+    let (outages, degradations): (Vec<_>, Vec<_>) = found
+        .into_iter()
+        .partition(|incident| costs::is_outage_in(incident, &time));
+    let make = move |folder: &Path| {
+        let (mut report, targets) = sums::make(folder, &live, &query, &period, &outages, now)?;
+        report.network = Some(network::make(&live, &query, &time, degradations, now));
+        Ok((report, targets))
+    };
     let (mut report, targets) = read_history(&shared, make).await?;
     label
         .iter()

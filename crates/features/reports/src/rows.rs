@@ -1,8 +1,10 @@
 //! A report as rows of CSV.
 
-use super::types::{AvailabilityReport, FleetReport, TargetAvailability};
+use std::collections::HashMap;
 
-const HEAD: [&str; 15] = [
+use super::types::{AvailabilityReport, FleetReport, ScopeQuality, TargetAvailability};
+
+const HEAD: [&str; 18] = [
     "group",
     "target",
     "availability",
@@ -18,27 +20,57 @@ const HEAD: [&str; 15] = [
     "budget_left",
     "zone",
     "cause",
+    "rtt_median_seconds",
+    "rtt_p95_seconds",
+    "loss",
 ];
 
 impl FleetReport {
     /// Returns the names of the columns, and then a row for each zone, group and target.
-    pub fn csv_rows(self) -> impl Iterator<Item = [String; 15]> {
+    pub fn csv_rows(self) -> impl Iterator<Item = [String; 18]> {
+        let scopes = self.network.unwrap_or_default().scopes;
+        let by_name = |name: fn(&ScopeQuality) -> Option<String>| -> HashMap<_, _> {
+            scopes
+                .iter()
+                .filter_map(|one| Some((name(one)?, one.clone())))
+                .collect()
+        };
+        let (of_zones, of_groups) = (
+            by_name(|one| one.zone.clone()),
+            by_name(|one| one.group.clone()),
+        );
         let zones = self.zones.into_iter();
         let groups = self.groups.into_iter();
         std::iter::once(HEAD.map(str::to_owned))
-            .chain(zones.map(|one| row(["", "", &one.zone], one.availability)))
-            .chain(groups.map(|one| row([&one.group, "", ""], one.availability)))
+            .chain(zones.map(move |one| {
+                row(
+                    ["", "", &one.zone],
+                    one.availability,
+                    of_zones.get(&one.zone),
+                )
+            }))
+            .chain(groups.map(move |one| {
+                row(
+                    [&one.group, "", ""],
+                    one.availability,
+                    of_groups.get(&one.group),
+                )
+            }))
             .chain(self.targets.into_iter().map(target_row))
     }
 }
 
 pub(super) fn target_row(
     TargetAvailability { id, availability }: TargetAvailability,
-) -> [String; 15] {
-    row([&id.group, &id.target, ""], availability)
+) -> [String; 18] {
+    row([&id.group, &id.target, ""], availability, None)
 }
 
-fn row([group, target, zone]: [&str; 3], of: AvailabilityReport) -> [String; 15] {
+fn row(
+    [group, target, zone]: [&str; 3],
+    of: AvailabilityReport,
+    quality: Option<&ScopeQuality>,
+) -> [String; 18] {
     let optional = |value: Option<f64>| value.map(|value| value.to_string()).unwrap_or_default();
     [
         group.to_owned(),
@@ -56,5 +88,8 @@ fn row([group, target, zone]: [&str; 3], of: AvailabilityReport) -> [String; 15]
         optional(of.budget_left),
         zone.to_owned(),
         of.cause.unwrap_or_default(),
+        optional(quality.and_then(|quality| quality.rtt_median_seconds)),
+        optional(quality.and_then(|quality| quality.rtt_p95_seconds)),
+        optional(quality.and_then(|quality| quality.loss)),
     ]
 }

@@ -243,6 +243,7 @@ pub(super) fn make(
             .collect(),
         incidents: costliest(outages, &targets.down(), &history),
         targets: Vec::new(),
+        network: None,
     };
     let rows = targets.into_rows(history, period.remaining, query.objective);
     Ok((report, rows))

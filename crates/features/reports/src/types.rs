@@ -37,6 +37,39 @@ pub struct FleetReport {
     /// The ten outages that took the most time of hosts.
     #[serde(default)]
     pub incidents: Vec<IncidentCost>,
+    /// Delay and loss, which availability does not show. The archive and older monitors lack it.
+    #[serde(default)]
+    pub network: Option<NetworkReport>,
+}
+
+/// How well the network worked while hosts were up.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct NetworkReport {
+    /// The zones of the report's hosts, or their groups if they have no zones.
+    pub scopes: Vec<ScopeQuality>,
+    /// The incidents of loss, delay, MTU and partitions, the oldest first.
+    pub incidents: Vec<IncidentReport>,
+    /// A notice of what these lists lack.
+    pub missing: Option<String>,
+}
+
+/// The delay and loss of all hosts of a zone or group.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ScopeQuality {
+    /// Its name in the history, such as `site=fra` or `group=web`.
+    pub scope: String,
+    /// Its value of the label `by`, if that row of `zones` has exactly the same hosts.
+    pub zone: Option<String>,
+    /// Its name, if that row of `groups` has exactly the same hosts.
+    pub group: Option<String>,
+    /// The median round-trip time; `null` without a reply.
+    pub rtt_median_seconds: Option<f64>,
+    /// The 95th percentile of the round-trip times.
+    pub rtt_p95_seconds: Option<f64>,
+    /// The fraction of pings that live hosts lost.
+    pub loss: Option<f64>,
+    /// The time that these figures cover.
+    pub observed_seconds: u64,
 }
 
 /// What became of the targets with one value of a label.

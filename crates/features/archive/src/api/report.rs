@@ -198,6 +198,7 @@ pub(super) async fn make(
             .collect(),
         targets: Vec::new(),
         incidents: Vec::new(),
+        network: None,
     })
 }
 

@@ -5,8 +5,10 @@ import { ask } from './api.js';
 import { choice, withParameters } from './choices.js';
 import { incidentLink, symptom } from './incidents.js';
 import { PERIODS, PeriodError, readPeriod } from './report-period.js';
+import { recordedMillis } from './smoke-plot.js';
 import { list, table } from './table.js';
 import { duration, element, number, showParts } from './text.js';
+import { LOCAL_ZONE } from './time-zone.js';
 
 /** How many hosts are listed. */
 const LISTED = 20;
@@ -22,8 +24,6 @@ const FIELDS = [
     ['by', 'Sum by', 'site'],
     ['objective', 'Objective in %', '99.9'],
 ];
-
-const LOCAL_ZONE = new Intl.DateTimeFormat().resolvedOptions().timeZone;
 
 const page = document.querySelector('#page');
 
@@ -131,41 +131,72 @@ function form(view, parameters) {
  * @param {Record<string, string>} view
  * @returns {HTMLElement}
  */
-function content({ since, until, time_zone: timeZone, missing, objective, total, target_count: count, zones, groups, targets, incidents }, view) {
+function content({ since, until, time_zone: timeZone, missing, objective, total, target_count: count, zones, groups, targets, incidents, network }, view) {
     const time = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium', timeStyle: 'short', hourCycle: 'h23', timeZone });
     const goal = objective ? `, against an objective of ${objective} %` : '';
+    const caveat = network.incidents.length > 0 ? ', with incidents of loss or delay' : '';
     const facts = [
         ['Period', `${time.format(new Date(since))} to ${time.format(new Date(until))}, ${timeZone}`],
         ['Hosts', [number(count), view.group && `in ${view.group}`, view.label && `with ${view.label}`].filter(Boolean).join(' ')],
         ['Observed', percent(total.observed)],
-        ['Missing', missing],
-        ['Not judged', total.unknown_seconds > 0 && `${duration(total.unknown_seconds)}, in which the monitor could not tell`],
-        ['Budget left', budget(total)],
+        ['Missing', [missing, network.missing].filter(Boolean).join('; ')],
+        ['Not judged', total.unknown_seconds > 0 && `${summed(total.unknown_seconds)}, in which the monitor could not tell`],
+        ['Budget left', budget(total, summed)],
     ];
     const columns = ['Available', 'Outages', 'Down', 'Maintenance', ...(objective ? ['Budget left'] : []), 'Longest outage'];
-    const row = (name, times) => [
+    const row = (name, times, length = summed) => [
         name,
         percent(times.availability) + unknownPart(times),
         number(times.outages),
-        lasted(times.down_seconds),
-        lasted(times.maintenance_seconds),
-        ...(objective ? [budget(times)] : []),
+        length(times.down_seconds),
+        length(times.maintenance_seconds),
+        ...(objective ? [budget(times, length)] : []),
         times.cause ? `${lasted(times.longest_outage_seconds)}: ${times.cause}` : '',
     ];
     const host = ({ group, target }) => element('a', { href: addressOf({ group, target }) }, target);
-    const cost = ({ incident, host_seconds: seconds }) => [incidentLink(incident), symptom(incident), time.format(new Date(incident.since)), lasted(seconds)];
+    const what = (incident) => [incidentLink(incident), symptom(incident, timeZone), time.format(new Date(incident.since))];
+    const cost = ({ incident, host_seconds: seconds }) => [...what(incident), hostHours(seconds)];
+    const degradation = (incident) => [...what(incident), incident.until ? duration((Date.parse(incident.until) - Date.parse(incident.since)) / 1e3) : 'not over'];
     const down = targets.filter((target) => target.down_seconds > 0);
     return element(
         'div',
         { className: 'report' },
-        element('p', { className: 'verdict' }, element('b', {}, percent(total.availability)), ` available${unknownPart(total)}${goal}`),
+        element('p', { className: 'verdict' }, element('b', {}, percent(total.availability)), ` available${unknownPart(total)}${goal}${caveat}`),
         list(facts),
         table(`By ${view.by}`, [view.by, ...columns], zones.map((zone) => row(zone.zone || '(none)', zone))),
         table('By group', ['Group', ...columns], groups.map((group) => row(group.group, group))),
-        table('Incidents that cost the most', ['Scope', 'What', 'Began', 'Host time'], incidents.map(cost)),
-        table('Hosts that were down for longest', ['Host', ...columns], down.map((target) => row(host(target), target))),
-        element('p', { className: 'note' }, 'Times are summed over hosts. Maintenance and time without a verdict do not count.'),
+        table('Delay and loss', ['Scope', 'Median', 'p95', 'Loss', 'Measured for'], network.scopes.map(quality)),
+        table('Incidents of loss and delay', ['Scope', 'What', 'Began', 'Lasted'], network.incidents.map(degradation)),
+        table('Incidents that cost the most', ['Scope', 'What', 'Began', 'Host-hours'], incidents.map(cost)),
+        table('Hosts that were down for longest', ['Host', ...columns], down.map((target) => row(host(target), target, lasted))),
+        element('p', { className: 'note' }, 'Host-hours are summed over hosts: 20 hosts that are down for 30 minutes make 10. Maintenance and time without a verdict do not count.'),
     );
+}
+
+/**
+ * @param {{ scope: string, rtt_median_seconds: ?number, rtt_p95_seconds: ?number, loss: ?number, observed_seconds: number }} row
+ * @returns {string[]}
+ */
+function quality({ scope, rtt_median_seconds: median, rtt_p95_seconds: p95, loss, observed_seconds: observed }) {
+    const delays = [median, p95].map((seconds) => (seconds === null ? '–' : recordedMillis(seconds)));
+    return [scope, ...delays, loss === null ? '–' : `${(100 * loss).toFixed(3)} %`, duration(observed)];
+}
+
+/**
+ * @param {number} seconds Summed over hosts.
+ * @returns {string}
+ */
+function hostHours(seconds) {
+    const hours = seconds / 3_600;
+    return hours < 0.01 ? '<0.01' : hours.toFixed(2);
+}
+
+/**
+ * @param {number} seconds Summed over hosts.
+ * @returns {string}
+ */
+function summed(seconds) {
+    return seconds > 0 ? `${hostHours(seconds)} host-hours` : '–';
 }
 
 /**
@@ -197,11 +228,12 @@ function lasted(seconds) {
 
 /**
  * @param {Times} times
+ * @param {(seconds: number) => string} length
  * @returns {string}
  */
-function budget({ budget_left: left, budget_left_seconds: seconds }) {
+function budget({ budget_left: left, budget_left_seconds: seconds }, length) {
     if (left === null) {
         return '';
     }
-    return left < 0 ? `exceeded by ${duration(-seconds)}` : `${Math.floor(left * 100)} % (${duration(seconds)})`;
+    return left < 0 ? `exceeded by ${length(-seconds)}` : `${Math.floor(left * 100)} % (${length(seconds)})`;
 }

@@ -1,0 +1,220 @@
+//! The delay and loss of each zone, and the incidents that were no outages.
+//!
+//! The figures come from this monitor's history of delay and loss, which has whole zones and
+//! groups. A selection of hosts therefore chooses the rows, but does not change their figures.
+
+use std::{
+    borrow::Cow,
+    collections::{BTreeMap, HashMap},
+    ops::Range,
+    sync::Arc,
+};
+
+use heartprobe_fleet::{Fleet, Target};
+use heartprobe_incident_types::{Incident, IncidentKind};
+use heartprobe_latency::{PeriodSummaries, Series, Summary, summarize};
+use heartprobe_live::{ranking::sort_by_rank, snapshot::Live};
+use heartprobe_time::time_set::overlap;
+
+use super::{
+    costs::period,
+    query::ReportQuery,
+    types::{NetworkReport, ScopeQuality},
+};
+
+const MAX_SCOPES: usize = 1_000;
+const MAX_INCIDENTS: usize = 100;
+
+/// The labels of a zone from coarse to fine, or the label `group`.
+type Scope<'a> = Vec<(&'a str, &'a str)>;
+
+/// Whether the query selects the hosts of a scope.
+#[derive(Clone, Copy, Debug, Default)]
+struct Coverage {
+    has_selected: bool,
+    has_others: bool,
+}
+
+/// Returns whether an incident is about a network that works badly, and overlaps a window.
+pub(super) fn is_degradation_in(incident: &Incident, window: &Range<u64>) -> bool {
+    matches!(
+        incident.headline.kind,
+        IncidentKind::Loss | IncidentKind::Mtu | IncidentKind::Slow | IncidentKind::Partition
+    ) && !overlap(&period(incident), window).is_empty()
+}
+
+/// Builds this part of the report. Times are in ms since the Unix epoch.
+pub(super) fn make(
+    live: &Live,
+    query: &ReportQuery,
+    time: &Range<u64>,
+    mut incidents: Vec<Arc<Incident>>,
+    now: u64,
+) -> NetworkReport {
+    let (fleet, settings) = (live.whole_fleet(), live.incidents.settings.load_full());
+    // The sums have used part of the selector's work limit. A selector that exceeded it stays refused.
+    if let Some(label) = query.label.as_ref().filter(|label| label.check().is_ok()) {
+        label.restart();
+    }
+    let scopes = selected_scopes(&fleet, query, &settings.topology);
+    let mut missing = Vec::new();
+    if scopes.len() > MAX_SCOPES {
+        missing.push(format!(
+            "delay and loss are listed for the first {MAX_SCOPES} of {} zones or groups",
+            scopes.len()
+        ));
+    }
+    if scopes.values().any(|coverage| coverage.has_others) {
+        missing.push("delay and loss also cover hosts outside of the selection".to_owned());
+    }
+    if live.overview().is_shared() {
+        missing.push("delay and loss cover only this monitor's shard".to_owned());
+    }
+    let series: Vec<_> = scopes
+        .keys()
+        .take(MAX_SCOPES)
+        .map(|scope| Series::zone(scope))
+        .collect();
+    let seconds = time.start / 1_000..time.end.div_ceil(1_000);
+    // Availability does not depend on these files.
+    let history = summarize(live, &series, &seconds, now / 1_000).unwrap_or_else(|error| {
+        missing.push(format!(
+            "cannot read the history of delay and loss: {error}"
+        ));
+        PeriodSummaries::default()
+    });
+    missing.extend(history.damage);
+
+    incidents.retain(|incident| is_selected(incident, &fleet, query, &scopes));
+    if incidents.len() > MAX_INCIDENTS {
+        missing.push(format!(
+            "the {MAX_INCIDENTS} largest of {} incidents are listed",
+            incidents.len()
+        ));
+        sort_by_rank(&mut incidents, |incident| {
+            let Range { start, end } = overlap(&period(incident), time);
+            -i128::from(end - start) * i128::from(incident.peak.max(1))
+        });
+        incidents.truncate(MAX_INCIDENTS);
+    }
+    sort_by_rank(&mut incidents, |incident| period(incident).start.into());
+    NetworkReport {
+        scopes: rows(&scopes, &history.summaries, query.by.as_deref()),
+        incidents: incidents.iter().map(|one| (&**one).into()).collect(),
+        missing: (!missing.is_empty()).then(|| missing.join("; ")),
+    }
+}
+
+fn selects(query: &ReportQuery, fleet: &Fleet, target: &Target) -> bool {
+    let (group, label) = (query.group.as_deref(), query.label.as_ref());
+    group.is_none_or(|group| *fleet.group_of(target).name == *group)
+        && label.is_none_or(|label| label.matches_target(fleet, target))
+}
+
+/// Returns the sites of the selected hosts, or finer zones if the query names their label.
+/// Without zones it returns their groups.
+fn selected_scopes<'a>(
+    fleet: &'a Fleet,
+    query: &ReportQuery,
+    topology: &'a [String],
+) -> BTreeMap<Scope<'a>, Coverage> {
+    let is_named = query.label_filter();
+    let finest = topology.iter().rposition(|level| is_named(level));
+    let levels = topology.get(..=finest.unwrap_or(0)).unwrap_or_default();
+    let mut scopes: BTreeMap<_, Coverage> = BTreeMap::new();
+    let mut previous = None;
+    for (_, target) in fleet.iter() {
+        let is_selected = selects(query, fleet, target);
+        // Neighbours usually share their labels.
+        let traits = (fleet.class_of(target).group, target.labels, is_selected);
+        if previous.replace(traits) == Some(traits) {
+            continue;
+        }
+        let scope = match levels.last() {
+            None => vec![("group", &*fleet.group_of(target).name)],
+            Some(level) if fleet.label_of(target, level).is_some() => fleet.zone_of(target, levels),
+            Some(_) => continue,
+        };
+        let coverage = scopes.entry(scope).or_default();
+        coverage.has_selected |= is_selected;
+        coverage.has_others |= !is_selected;
+    }
+    scopes.retain(|_, coverage| coverage.has_selected);
+    if scopes.is_empty() && !topology.is_empty() {
+        return selected_scopes(fleet, query, &[]);
+    }
+    scopes
+}
+
+/// Returns whether an incident has hosts that the query selects.
+fn is_selected(
+    incident: &Incident,
+    fleet: &Fleet,
+    query: &ReportQuery,
+    scopes: &BTreeMap<Scope<'_>, Coverage>,
+) -> bool {
+    let has_label = |&(name, value): &(&str, &str)| match name {
+        "group" => incident.groups.contains(value),
+        name => incident.values.contains(name, value),
+    };
+    let mut members = incident
+        .members
+        .iter()
+        .filter_map(|id| fleet.target(fleet.find(id)?));
+    let is_in_group = query
+        .group
+        .as_ref()
+        .is_none_or(|group| incident.groups.contains(group));
+    is_in_group
+        && query.label.as_ref().is_none_or(|label| {
+            match members.clone().count() {
+                // Its hosts were removed.
+                0 => label.matches(None, |name| {
+                    incident.headline.labels.get(name).map(Cow::from)
+                }),
+                // A large incident names only its first members, so its zones decide.
+                known if known < incident.peak as usize => {
+                    scopes.keys().any(|scope| scope.iter().all(has_label))
+                }
+                _ => members.any(|target| selects(query, fleet, target)),
+            }
+        })
+}
+
+/// Returns a row for each scope of which something was recorded.
+fn rows(
+    scopes: &BTreeMap<Scope<'_>, Coverage>,
+    summaries: &[Summary],
+    by: Option<&str>,
+) -> Vec<ScopeQuality> {
+    // Racks of several sites can have one name, and then share a row of availability.
+    let mut namesakes: HashMap<_, u32> = HashMap::new();
+    for scope in scopes.keys() {
+        *namesakes.entry(scope.last()).or_default() += 1;
+    }
+    let rounded = |value: f64| (value * 1e6).round() / 1e6;
+    let recorded = scopes
+        .iter()
+        .zip(summaries)
+        .filter(|(_, summary)| summary.observed > 0.0);
+    recorded
+        .map(|((scope, coverage), summary)| {
+            let own = scope
+                .last()
+                .filter(|_| !coverage.has_others && namesakes[&scope.last()] == 1);
+            let value_of = |label| own.filter(|own| own.0 == label).map(|own| own.1.to_owned());
+            let rtts = summary
+                .rtts
+                .map(|rtts| rtts.map(|nanos| rounded(f64::from(nanos) / 1e9)));
+            ScopeQuality {
+                scope: Series::zone(scope).name().to_owned(),
+                zone: by.and_then(value_of),
+                group: value_of("group"),
+                rtt_median_seconds: rtts.map(|[_, _, median, ..]| median),
+                rtt_p95_seconds: rtts.map(|[.., p95]| p95),
+                loss: summary.loss.map(rounded),
+                observed_seconds: summary.observed.round() as u64,
+            }
+        })
+        .collect()
+}
