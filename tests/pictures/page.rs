@@ -5,7 +5,7 @@ use std::{path::Path, time::Duration};
 use heartprobe_tests::{browser::Browser, daemon::Daemon, net::Namespace, process::poll};
 
 /// The demo's hosts have all their troubles in this time.
-const WITHIN: Duration = Duration::from_mins(2);
+const WITHIN: Duration = Duration::from_mins(3);
 
 /// Draws the fleet of a demo that runs in this namespace, and one of its hosts that is dead.
 pub fn draw(monitor: &Namespace, folder: &Path) {

@@ -47,15 +47,15 @@ use super::{
 
 /// Watch the monitor at work on 2,000 simulated hosts
 ///
-/// Runs the real monitor with temporary storage, and serves its page and metrics. The hosts get a
-/// signed UDP ping every second. Within two minutes a rack fails, a host reboots, a service hangs, a
-/// host is overloaded, a rack is cut off from the others, and a backup fails.
+/// Runs the real monitor with temporary storage, and serves its web UI and metrics. The hosts get a
+/// signed UDP ping every second. Within two minutes a rack fails, a site is rerouted, a host
+/// reboots, a service hangs, a host is overloaded, a rack is cut off, and a backup fails.
 ///
 /// As root, eBPF times the replies on a private veth pair. Otherwise sockets do, on loopback
 /// addresses. No packet leaves the machine. Press ? for the keys, and q to quit.
 #[derive(Debug, clap::Args)]
 pub struct DemoArgs {
-    /// Address for page and metrics; if the port is in use, another one is chosen
+    /// Address for the web UI and metrics; if the port is in use, another one is chosen
     #[arg(
         long = "web.listen-address",
         value_name = "ADDRESS:PORT",

@@ -45,13 +45,14 @@ fn until_printed(demo: &Process, text: &str) {
 }
 
 #[test]
-fn story_has_five_incidents_for_an_ordinary_user() {
+fn story_has_six_incidents_for_an_ordinary_user() {
     require_root!();
     let net = Net::new();
     let (mut demo, temporary) = start(&net, heartprobe_as_nobody());
     until_printed(&demo, "timed by sockets: eBPF needs root; run sudo ");
     until_printed(&demo, "resolved: job=");
     until_printed(&demo, "resolved: rack=r22");
+    until_printed(&demo, "resolved: site=lon");
     let printed = demo.stdout();
     let incidents = printed.lines().filter_map(|line| {
         let (before, summary) = line.split_once(" incident: ")?;
@@ -64,8 +65,12 @@ fn story_has_five_incidents_for_an_ordinary_user() {
         ("critical", "rack=r22<>*"),
         ("warning", "backup failed with status 1"),
     ];
-    assert_eq!(incidents.collect::<Vec<_>>(), expected, "{printed}");
-    assert_eq!(printed.matches("resolved: ").count(), 5, "{printed}");
+    // The reroute lasts through several scenes.
+    let (reroutes, others): (Vec<_>, Vec<_>) =
+        incidents.partition(|&(_, scope)| scope == "site=lon");
+    assert_eq!(reroutes, [("warning", "site=lon")], "{printed}");
+    assert_eq!(others, expected, "{printed}");
+    assert_eq!(printed.matches("resolved: ").count(), 6, "{printed}");
     assert!(!printed.contains('\x1b'), "{printed:?}");
 
     let get = |path| http::get(&net.monitor, Daemon::web(), path).unwrap();
@@ -172,7 +177,11 @@ fn page_shows_the_timing_and_the_story() {
     until_printed(&demo, ALL_UP);
     browser.open(&format!("http://{}/", Daemon::web()));
     browser.until("document.body.innerText.includes('Replies are timed by eBPF (TC)')");
-    browser.until("document.querySelector('#story').innerText.includes('/5 ')");
+    browser.until("document.querySelector('#story').innerText.includes('/6 ')");
+    // Steps of a minute would take longer than the browser waits.
+    browser.until(
+        "document.querySelectorAll('.sites .median')[2].getAttribute('d').split('H').length > 3",
+    );
 }
 
 #[test]

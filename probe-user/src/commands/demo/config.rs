@@ -35,7 +35,7 @@ pub fn write_config(folder: &Path, addresses: &Addresses, key: [u8; 16]) -> io::
     for (group, slots) in GROUPS {
         let targets = Host::all(slots).map(|host| {
             let (address, rack) = (addresses.of(host), host.rack);
-            let site = if host.is_remote() { "fra" } else { "ams" };
+            let site = host.site();
             let labels = format!("{{site: {site}, rack: r{rack:02}}}");
             format!("\n      - {{name: {host}, address: {address}, labels: {labels}}}")
         });

@@ -7,6 +7,9 @@ pub const RACKS: u8 = 25;
 /// The rack with a congested uplink. It is slow from the start, so it opens no incident.
 pub const SLOW_RACK: u8 = 11;
 
+/// The site whose traffic takes a longer route for a while.
+pub const REROUTED_SITE: &str = "lon";
+
 /// The slots that each group has in every rack.
 pub const WEB: RangeInclusive<u8> = 1..=68;
 pub const CACHE: RangeInclusive<u8> = 69..=76;
@@ -33,19 +36,23 @@ impl Host {
         (1..=RACKS).flat_map(move |rack| slots.clone().map(move |slot| Self { rack, slot }))
     }
 
-    /// Returns whether the host is at another site than the monitor.
-    pub const fn is_remote(self) -> bool {
-        self.rack > 15
+    /// Returns its site. The monitor is in `ams`.
+    pub const fn site(self) -> &'static str {
+        match self.rack {
+            ..=15 => "ams",
+            16..=22 => "fra",
+            _ => REROUTED_SITE,
+        }
     }
 
     /// Returns the range of the delay that the network adds to a ping from the monitor, ns.
-    pub const fn delay(self) -> RangeInclusive<u64> {
-        if self.rack == SLOW_RACK {
-            18_000_000..=34_000_000
-        } else if self.is_remote() {
-            6_800_000..=7_600_000
-        } else {
-            0..=0
+    pub fn delay(self, is_rerouted: bool) -> RangeInclusive<u64> {
+        match self.site() {
+            _ if self.rack == SLOW_RACK => 18_000_000..=34_000_000,
+            REROUTED_SITE if is_rerouted => 83_000_000..=89_000_000,
+            REROUTED_SITE => 11_000_000..=13_000_000,
+            "fra" => 6_800_000..=7_600_000,
+            _ => 0..=0,
         }
     }
 }

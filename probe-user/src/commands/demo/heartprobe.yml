@@ -7,7 +7,9 @@ mesh: {hosts: group=cache, interval: 400ms}
 jobs: [{name: backup, every: 1h, severity: warning}]
 
 incidents:
-  resolve_after: 2s       # incidents keep up with the story
+  resolve_after: 8s       # incidents keep up with the story, but wait for the last slow hosts
+  slow_after: 10s
+  slow_rise: 20ms
   slow_margin: 500ms      # the hosts share the CPUs with whatever else runs here
 
 defaults:

@@ -89,10 +89,10 @@ impl Hosts {
         let mut beats = Beats::default();
         let (mut next_beats, mut next_mesh) = (Moment(0), Moment(0));
         while !stop.is_closed() {
-            let scene = story.scene();
+            let (scene, is_rerouted) = (story.scene(), story.is_rerouted());
             socket.receive(&mut inbox)?;
             for datagram in inbox.datagrams() {
-                self.receive(&datagram, scene);
+                self.receive(&datagram, scene, is_rerouted);
             }
             let now = clock::monotonic();
             while let Some(reply) = self.delayed.pop_front_if(|reply| reply.due <= now) {
@@ -119,7 +119,7 @@ impl Hosts {
         Ok(())
     }
 
-    fn receive(&mut self, datagram: &ReceivedDatagram<'_>, scene: Scene) {
+    fn receive(&mut self, datagram: &ReceivedDatagram<'_>, scene: Scene, is_rerouted: bool) {
         let host = datagram.local.and_then(|to| self.addresses.host_at(to));
         let Some(host) = host.filter(|&host| !scene.is_down(host)) else {
             return;
@@ -133,7 +133,7 @@ impl Hosts {
         let to = datagram.source;
         match ping.and_then(|ping| reflector.answer(&ping, 0, 0).ok()) {
             Some(pong) => {
-                let due = datagram.received + rand::random_range(host.delay());
+                let due = datagram.received + rand::random_range(host.delay(is_rerouted));
                 let place = self.delayed.partition_point(|reply| reply.due <= due);
                 self.delayed.insert(
                     place,

@@ -88,10 +88,10 @@ impl MeshAgents {
     }
 }
 
-const fn rtt_nanos(from: Host, to: Host) -> u64 {
+fn rtt_nanos(from: Host, to: Host) -> u64 {
     if from.rack == to.rack {
         80_000
-    } else if from.is_remote() == to.is_remote() {
+    } else if from.site() == to.site() {
         200_000
     } else {
         7_000_000

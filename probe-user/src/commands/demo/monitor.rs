@@ -2,7 +2,8 @@
 
 use std::{ffi::OsStr, net::TcpListener, path::Path, sync::Arc, time::Duration};
 
-use heartprobe_feature::{Feature, FeatureConfig, MonitorHandle};
+use heartprobe_feature::{Feature, FeatureConfig, MonitorHandle, worker::Worker};
+use heartprobe_latency::record_fine_steps;
 use heartprobe_live::extension::Extension;
 use heartprobe_web::Routes;
 use serde_json::{Map, Value};
@@ -31,6 +32,7 @@ pub fn start(
     let narrator = Narrator {
         story,
         ebpf_obstacle: network.ebpf_obstacle(),
+        recorder: None,
     };
     let monitor = network.at_monitor(|| {
         MonitorThread::start(listener, |mut embedding| {
@@ -54,6 +56,8 @@ pub async fn ready(monitor: &mut MonitorThread) {
 struct Narrator {
     story: Arc<Story>,
     ebpf_obstacle: Option<String>,
+    /// Records steps that are short enough for the story.
+    recorder: Option<Worker>,
 }
 
 impl Feature for Narrator {
@@ -62,6 +66,7 @@ impl Feature for Narrator {
         if let Some(reason) = self.ebpf_obstacle.take() {
             monitor.metrics.set_ebpf_obstacle(reason);
         }
+        self.recorder = Some(record_fine_steps(monitor.live.clone())?);
         Ok(Routes::default())
     }
 }

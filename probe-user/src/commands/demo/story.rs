@@ -1,11 +1,19 @@
 //! What goes wrong in the demo, and when. One fault follows another, and then the story repeats.
 
-use std::{fmt, ops::RangeInclusive, sync::OnceLock, time::Instant};
+use std::{
+    fmt,
+    ops::{Range, RangeInclusive},
+    sync::OnceLock,
+    time::Instant,
+};
 
-use super::fleet::{CACHE, DB, Host, RACKS, SLOW_RACK, WEB};
+use super::fleet::{CACHE, DB, Host, RACKS, REROUTED_SITE, SLOW_RACK, WEB};
 
 /// The length of the story in seconds.
-const ROUND: u64 = 120;
+const ROUND: u64 = 150;
+
+/// The seconds of the reroute. It outlasts its scene, so that the graphs show a clear step.
+const REROUTE: Range<u64> = 32..90;
 
 /// The state of the simulated world.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -13,6 +21,7 @@ pub enum Scene {
     Healthy,
     RackDown(u8),
     RackBack(u8),
+    Reroute,
     Reboot(Host),
     ServiceHangs(Host),
     Overload(Host),
@@ -34,6 +43,10 @@ impl Story {
         self.0.get().map_or(0, |begin| begin.elapsed().as_secs())
     }
 
+    pub fn is_rerouted(&self) -> bool {
+        REROUTE.contains(&(self.seconds() % ROUND))
+    }
+
     pub fn scene(&self) -> Scene {
         Scene::at(self.seconds())
     }
@@ -50,13 +63,14 @@ impl Scene {
         match seconds % ROUND {
             0..7 => Self::Healthy,
             7..27 => Self::RackDown(rack(7)),
+            27..32 => Self::RackBack(rack(7)),
             // Only once, because a reboot in every round would add up to a rolling restart.
-            33..45 if seconds < ROUND => Self::Reboot(host(12, WEB)),
-            27..45 => Self::RackBack(rack(7)),
-            45..61 => Self::ServiceHangs(host(17, DB)),
-            61..76 => Self::Overload(host(2, CACHE)),
-            76..98 => Self::Partition(rack(22)),
-            98..113 => Self::BackupFails,
+            48..60 if seconds < ROUND => Self::Reboot(host(12, WEB)),
+            32..60 => Self::Reroute,
+            60..76 => Self::ServiceHangs(host(17, DB)),
+            76..91 => Self::Overload(host(2, CACHE)),
+            91..113 => Self::Partition(rack(22)),
+            113..128 => Self::BackupFails,
             _ => Self::Recovered,
         }
     }
@@ -81,11 +95,15 @@ impl fmt::Display for Scene {
             ),
             Self::RackDown(rack) => write!(
                 f,
-                "1/5 The switch of rack r{rack:02} fails. 81 hosts fall silent: one incident, not 81."
+                "1/6 The switch of rack r{rack:02} fails. 81 hosts fall silent: one incident, not 81."
             ),
             Self::RackBack(rack) => write!(
                 f,
-                "1/5 The switch of rack r{rack:02} is back, and its incident ends."
+                "1/6 The switch of rack r{rack:02} is back, and its incident ends."
+            ),
+            Self::Reroute => write!(
+                f,
+                "2/6 A reroute takes site {REROUTED_SITE} from 12 to 86 ms: a warning, and no page."
             ),
             Self::Reboot(host) => write!(
                 f,
@@ -93,19 +111,19 @@ impl fmt::Display for Scene {
             ),
             Self::ServiceHangs(host) => write!(
                 f,
-                "2/5 Postgres hangs on {host}. The host still replies, so it is a zombie."
+                "3/6 Postgres hangs on {host}. The host still replies, so it is a zombie."
             ),
             Self::Overload(host) => write!(
                 f,
-                "3/5 Postgres is back. {host} runs out of CPU: a warning, and no page."
+                "4/6 Postgres is back. {host} runs out of CPU: a warning, and no page."
             ),
             Self::Partition(rack) => write!(
                 f,
-                "4/5 Rack r{rack:02} is cut off from other racks. Only pings between hosts show it."
+                "5/6 Rack r{rack:02} is cut off from other racks. Only pings between hosts show it."
             ),
             Self::BackupFails => write!(
                 f,
-                "5/5 The network is repaired. The backup job fails, because its disk is full."
+                "6/6 The network is repaired. The backup job fails, because its disk is full."
             ),
             Self::Recovered => write!(
                 f,
