@@ -11,5 +11,6 @@ mod page;
 mod prometheus;
 mod reports;
 mod selectors;
+mod sites;
 pub mod top;
 mod web_access;

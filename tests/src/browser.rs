@@ -95,6 +95,14 @@ impl<'net> Browser<'net> {
         }
     }
 
+    /// Puts the browser into a time zone such as `Asia/Tokyo`.
+    pub fn set_time_zone(&self, name: &str) {
+        self.control(
+            "Emulation.setTimezoneOverride",
+            &json!({ "timezoneId": name }),
+        );
+    }
+
     /// Runs this script on each page that is opened from now on, before its own.
     pub fn run_before_pages(&self, script: &str) {
         let command = "Page.addScriptToEvaluateOnNewDocument";

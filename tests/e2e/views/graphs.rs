@@ -119,7 +119,7 @@ fn groups_zones_and_incidents_have_their_graphs() {
     }
 }
 
-fn assert_fits(browser: &Browser<'_>) {
+pub fn assert_fits(browser: &Browser<'_>) {
     assert_eq!(
         browser.run(&format!("return ({CLIPPED})(document)")),
         json!([])

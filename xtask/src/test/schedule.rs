@@ -25,6 +25,7 @@ const HEAVY: &[&str] = &[
     "e2e paging::notifications::fleet_",
     "e2e paging::notifications::one_outage",
     "e2e views::page::",
+    "e2e views::sites::",
     "e2e probing::probers::",
     "e2e monitor::reload::reload_of_a_large_fleet",
     "e2e cluster::shares::rolling_restart",
