@@ -27,7 +27,7 @@ pub enum MessageFate {
 /// Validates a message that arrived on `interface` for one of this monitor's ports, and records it
 /// in its row. The caller then drops the frame. Messages that need a decision or a reply from the
 /// daemon pass to its sockets, which apply the same rules. A rate-limited sample of invalid packets
-/// also reaches the sockets.
+/// and overdue replies also reaches the sockets.
 #[inline(always)]
 pub fn receive(frame: &Frame, interface: InterfaceIndex) -> Result<MessageFate, Foreign> {
     let settings = SETTINGS.get(0).ok_or(Foreign)?;
@@ -131,7 +131,9 @@ fn record(
     // The sockets count the pongs of a group that has no histogram here.
     let histogram = maps::histogram(class.group).ok_or(Foreign)?;
     let (fate, rtt) = pong.apply_checked(row, host, class, source, now);
-    if matches!(fate, Fate::Forged) {
+    // Only the daemon knows whether an overdue reply belongs to a scheduled ping.
+    let is_overdue = || now.saturating_sub(pong.message().time) > class.timeout_ns.into();
+    if matches!(fate, Fate::Forged) || matches!(fate, Fate::Stale) && is_overdue() {
         return maps::limited(fate);
     }
     if let Some(rtt) = rtt {

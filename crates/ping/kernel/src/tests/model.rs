@@ -221,7 +221,9 @@ impl MonitorModel {
                 let row = &self.rows[pong.target().0 as usize];
                 let class = &self.classes[usize::from(row.class().0)];
                 let (fate, _) = pong.apply(row, class, (source.into(), port), now);
-                if fate != Fate::Forged {
+                let rtt = now.saturating_sub(pong.message().time);
+                let is_overdue = fate == Fate::Stale && rtt > u64::from(class.timeout_ns);
+                if fate != Fate::Forged && !is_overdue {
                     return FrameFate::Consumed(Counter::Pong(fate));
                 }
                 fate

@@ -269,7 +269,7 @@ fn signed_pongs_are_consumed_and_counted_by_fate() {
         let seq = row.open();
         let good = frame(&pong(target, seq, 0));
         let late = frame(&pong(target, row.open(), 2_500_000_000));
-        let stale = frame(&pong(target, row.open(), 4_100_000_000));
+        let overdue = frame(&pong(target, row.open(), 4_100_000_000));
         let unsent = frame(&pong(target, row.sent() + 1, 0));
         for (frame, fate) in [
             (&unsent, Fate::Stale),
@@ -277,13 +277,15 @@ fn signed_pongs_are_consumed_and_counted_by_fate() {
             (&good, Fate::Duplicate),
             (&late, Fate::Late),
             (&late, Fate::Duplicate),
-            (&stale, Fate::Stale),
         ] {
             let mut expected = monitor.fates();
             expected[fate as usize] += 1;
             assert_eq!(monitor.run(&frame.bytes()), XDP_DROP, "{fate:?} {frame:?}");
             assert_eq!(monitor.fates(), expected, "{fate:?} {frame:?}");
         }
+        // The sockets time and count an overdue reply.
+        assert_eq!(monitor.run(&overdue.bytes()), XDP_PASS);
+        assert!(monitor.table.hosts()[target].has_overdue_replies());
         assert_eq!(row.answer(seq), PingAnswer::Good);
         assert_eq!(row.answer(seq + 1), PingAnswer::Late);
         assert_eq!(row.answer(seq + 2), PingAnswer::None);
