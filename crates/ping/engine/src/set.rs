@@ -21,7 +21,10 @@ use std::net::SocketAddr;
 use heartprobe_net::udp::Watch;
 use heartprobe_os::clock;
 use heartprobe_rows::{
-    engine::{BeatHandler, EndedConnection, Engine, EngineError, EngineProgress, WitnessReport},
+    engine::{
+        BeatHandler, EndedConnection, Engine, EngineError, EngineProgress, OverdueReply,
+        WitnessReport,
+    },
     in_flight::Departure,
     table::Table,
 };
@@ -145,6 +148,10 @@ impl Engine for Engines {
             progress.overflows.extend(beats.overflows);
         }
         Ok(progress)
+    }
+
+    fn overdue_replies(&mut self) -> Vec<OverdueReply> {
+        std::mem::take(&mut self.sockets.overdue)
     }
 
     fn ended_connections(&mut self) -> Result<Vec<EndedConnection>, EngineError> {

@@ -10,6 +10,7 @@ mod egress;
 mod flush;
 mod icmp;
 pub(super) mod log;
+mod rate;
 pub(super) mod rejected;
 
 use std::{
@@ -18,6 +19,7 @@ use std::{
     num::NonZeroU16,
     ops::Range,
     sync::Arc,
+    time::Duration,
 };
 
 use heartprobe_metrics::MonitorMetrics;
@@ -27,8 +29,12 @@ use heartprobe_net::{
 };
 use heartprobe_os::{clock, log_limit::LogLimit};
 use heartprobe_rows::{
-    engine::BATCH, in_flight::Departure, outages::Port, received::ReceiveCounters,
-    rejections::RejectedPing, table::Table,
+    engine::{BATCH, OverdueReply},
+    in_flight::Departure,
+    outages::Port,
+    received::ReceiveCounters,
+    rejections::RejectedPing,
+    table::Table,
 };
 use heartprobe_time::Moment;
 use probe_common::{
@@ -43,6 +49,7 @@ use probe_common::{
 use self::{
     egress::Egresses,
     log::{log_forged, log_rejection, log_unusable, unusable_answer},
+    rate::SendRate,
 };
 use super::{
     outgoing,
@@ -57,6 +64,8 @@ pub struct SocketEngine {
     pub settings: Settings,
     /// Pings that came back within ICMP errors since these were taken.
     pub rejected: Vec<RejectedPing>,
+    /// Replies that came after their timeout, since these were taken.
+    pub(super) overdue: Vec<OverdueReply>,
     /// What classes set for their pings.
     pub egresses: Egresses,
     channels: Vec<PingChannel>,
@@ -70,6 +79,7 @@ pub struct SocketEngine {
     inbox: Inbox,
     /// Pings since the sockets were last read. If a turn read fewer pongs than that, a busy monitor would fill its own buffers.
     sent: usize,
+    rate: SendRate,
     patience: Patience,
     counters: Arc<ReceiveCounters>,
     metrics: Arc<MonitorMetrics>,
@@ -180,6 +190,7 @@ impl SocketEngine {
         Ok(Self {
             settings: Settings::default(),
             rejected: Vec::new(),
+            overdue: Vec::new(),
             egresses: Egresses::default(),
             watch: Watch::new(channels.iter().map(|channel| &channel.socket))?,
             channels,
@@ -188,6 +199,7 @@ impl SocketEngine {
             traffic_class: 0,
             allows_fragments: true,
             sent: 0,
+            rate: SendRate::default(),
             patience: Patience::default(),
             inbox: Inbox::new(BATCH),
             counters,
@@ -244,14 +256,18 @@ impl SocketEngine {
         departures: &mut Vec<Departure>,
     ) {
         let mut rest = Vec::new();
+        self.rate.add(targets.len(), clock::monotonic());
         for batch in targets.chunks(BATCH) {
+            let mut waited = Duration::ZERO;
             for &target in batch {
                 let row = &rows[target];
                 if !self.stage(target, row, classes[row.class()].probe) {
                     rest.push(target);
+                } else if !self.rate.is_high() {
+                    self.flush(&mut waited, departures);
                 }
             }
-            self.flush(departures);
+            self.flush(&mut waited, departures);
         }
         *targets = rest;
     }
@@ -307,7 +323,15 @@ impl SocketEngine {
             let probe = channel.probe;
             let (until, lost) = read(&channel.socket, &mut self.inbox, BATCH, sent, |datagram| {
                 let settings = &self.settings;
-                let fate = receive(datagram, probe, table, classes, settings, &self.counters);
+                let fate = receive(
+                    datagram,
+                    probe,
+                    table,
+                    classes,
+                    settings,
+                    &self.counters,
+                    &mut self.overdue,
+                );
                 self.counters.count(fate);
                 if fate == Fate::Forged
                     && let Some(times) = self
@@ -387,6 +411,7 @@ fn receive(
     classes: &[ProbePolicy],
     settings: &Settings,
     counters: &ReceiveCounters,
+    overdue: &mut Vec<OverdueReply>,
 ) -> Fate {
     let pong = match verify(datagram, probe, table.rows(), settings) {
         Ok(pong) => pong,
@@ -408,6 +433,14 @@ fn receive(
         if let Some(exchange) = pong.exchange(row, rtt) {
             table.clocks()[target].set(exchange);
         }
+    } else if fate == Fate::Stale {
+        overdue.extend(OverdueReply::of(
+            &pong,
+            row,
+            class,
+            source,
+            datagram.received,
+        ));
     }
     fate
 }

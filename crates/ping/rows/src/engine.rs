@@ -5,9 +5,12 @@ use std::{io, net::SocketAddr, sync::Arc};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::connection::ConnectionResult;
 use probe_common::{
+    address::Address,
     beat::{Beat, BeatFate},
     index::{InterfaceIndex, TargetIndex},
     maps::ProbePolicy,
+    pong::Pong,
+    row::Row,
     wire::Message,
     witness::{WitnessRequest, WitnessResult},
 };
@@ -47,6 +50,11 @@ pub trait Engine {
         on_beat: &mut BeatHandler<'_>,
     ) -> Result<EngineProgress, EngineError>;
 
+    /// Returns the overdue replies that were read since the last call. By default there are none.
+    fn overdue_replies(&mut self) -> Vec<OverdueReply> {
+        Vec::new()
+    }
+
     /// Returns the TCP and HTTP probes whose timeout has ended since the last call, in the order of their ends. By default there are
     /// none.
     ///
@@ -60,6 +68,40 @@ pub trait Engine {
     /// does nothing.
     fn ask_witnesses(&mut self, _requests: &[(SocketAddr, WitnessRequest)]) -> Vec<WitnessReport> {
         Vec::new()
+    }
+}
+
+/// A valid reply that came after its timeout. It may be a duplicate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct OverdueReply {
+    /// Its target.
+    pub target: TargetIndex,
+    /// Its sequence number.
+    pub seq: u32,
+    /// Its round-trip time.
+    pub rtt_ns: u64,
+    /// When it arrived.
+    pub at: Moment,
+}
+
+impl OverdueReply {
+    /// Returns `None` if the pong came in time, or not from the target of `row`.
+    pub fn of(
+        pong: &Pong,
+        row: &Row,
+        class: &ProbePolicy,
+        source: (Address, u16),
+        at: Moment,
+    ) -> Option<Self> {
+        let &Message { seq, time, .. } = pong.message();
+        let (target, rtt_ns) = (pong.target(), at.since(Moment(time)));
+        let is_overdue = rtt_ns > u64::from(class.timeout_ns) && row.address() == Some(source);
+        is_overdue.then_some(Self {
+            target,
+            seq,
+            rtt_ns,
+            at,
+        })
     }
 }
 

@@ -16,11 +16,11 @@ use super::{SocketEngine, SocketFailure, log::log_send_error, ports};
 impl SocketEngine {
     /// Sends the staged pings, and reports for each whether it left. The channels go in the order
     /// of their first pings, because a policer would otherwise always drop the highest ports.
-    pub(super) fn flush(&mut self, departures: &mut Vec<Departure>) {
+    /// `waited` is the time that their batch has spent on full queues.
+    pub(super) fn flush(&mut self, waited: &mut Duration, departures: &mut Vec<Departure>) {
         let at = clock::monotonic();
-        let mut waited = Duration::ZERO;
         for index in 0..self.staged.len() {
-            self.flush_channel(self.staged[index], at, &mut waited, departures);
+            self.flush_channel(self.staged[index], at, waited, departures);
         }
         self.staged.clear();
     }
