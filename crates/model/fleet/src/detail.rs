@@ -12,7 +12,7 @@ pub enum Detail {
     Groups,
 }
 
-/// Above this number of targets, a typical Prometheus should not store up to 14 series for each target that is up.
+/// Above this number of targets, a typical Prometheus should not store up to 17 series for each target that is up.
 const MOST_IN_DETAIL: usize = 100_000;
 
 impl Detail {

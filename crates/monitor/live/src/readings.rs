@@ -4,7 +4,12 @@ use std::{cmp::Reverse, sync::Arc, time::Duration};
 
 use heartprobe_fleet::{Class, Detail, Probe, Service, Target, TargetId};
 use heartprobe_rows::{
-    Observed, histograms::RttHistogram, marks::union, path_quality::MtuStatus, paths::WorstPath,
+    Observed,
+    histograms::RttHistogram,
+    marks::union,
+    path_quality::MtuStatus,
+    paths::WorstPath,
+    recent_pings::{OverdueReplies, PingResult},
 };
 use heartprobe_time::Moment;
 use heartprobe_verdicts::{
@@ -295,6 +300,20 @@ impl<'a> TargetReading<'a> {
         self.observed().target_states.pings(self.index)
     }
 
+    /// Returns how many scheduled pings were answered or missed; `None` if it is not pinged.
+    pub fn scheduled_pings(&self) -> Option<u32> {
+        let states = &self.observed().target_states;
+        self.class.pinged.then(|| states.scheduled(self.index))
+    }
+
+    /// Returns how many scheduled pings were missed; `None` if it is not pinged.
+    pub fn scheduled_pings_missed(&self) -> Option<u32> {
+        let states = &self.observed().target_states;
+        self.class
+            .pinged
+            .then(|| states.scheduled_missed(self.index))
+    }
+
     /// Returns how many answers were late.
     pub fn late(&self) -> u32 {
         self.observed().target_states.late(self.index)
@@ -337,6 +356,15 @@ impl<'a> TargetReading<'a> {
             .delays(self.snapshot.wall.offset)?
             .map(Duration::from_nanos);
         Some(OneWayDelays { forward, back })
+    }
+
+    /// Returns how much of the last round trip the host spent itself, if it reports its times.
+    pub fn host_time(&self) -> Option<Duration> {
+        let (seq, rtt_ns) = self.row.pong();
+        let exchange = self.exchange().filter(|exchange| exchange.seq == seq)?;
+        Some(Duration::from_nanos(
+            rtt_ns.checked_sub(exchange.delay)?.into(),
+        ))
     }
 
     /// Returns the times that the host's newest pong reported.
@@ -431,9 +459,20 @@ impl<'a> TargetReading<'a> {
         has_one.then(|| histograms.get(self.index))
     }
 
-    /// Returns the round-trip times of its last pings, oldest first; `None`: missed. Large fleets keep none.
-    pub fn recent_rtts(&self) -> Vec<Option<Duration>> {
-        self.observed().recent_pings.get(self.index)
+    /// Returns its last scheduled pings, oldest first. Large fleets keep none.
+    pub fn recent_pings(&self) -> Vec<PingResult> {
+        self.observed().recent_pings.get(self.index).collect()
+    }
+
+    /// Returns the jitter of its recent pings; `None` while it does not answer.
+    pub fn jitter(&self) -> Option<Duration> {
+        let is_current = self.class.pinged && self.answers();
+        is_current.then(|| self.observed().recent_pings.jitter(self.index))?
+    }
+
+    /// Returns its replies that came after the timeout, if there were any. Large fleets keep none.
+    pub fn overdue_replies(&self) -> Option<OverdueReplies> {
+        self.observed().recent_pings.overdue(self.index)
     }
 
     /// Returns the last round-trip time; `None` before the first pong.

@@ -2,7 +2,9 @@
 
 use std::net::SocketAddr;
 
-use heartprobe_rows::{engine::EndedConnection, in_flight::PingInFlight, rejections::RejectedPing};
+use heartprobe_rows::{
+    engine::EndedConnection, recent_pings::PingResult, rejections::RejectedPing,
+};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::{
     connection::{ConnectionResult, FailedProbe},
@@ -22,7 +24,9 @@ impl Prober {
             result,
             redirected_to,
         } = ended;
-        let is_retry = self.pings.retried_connections.remove(&(target, seq));
+        let sent_for = self.pings.extra_connections.remove(&(target, seq));
+        let sent_for = sent_for.unwrap_or(PingReason::Schedule);
+        let flight = sent_for.flight(target, seq, at);
         let observed = self.observed.clone();
         let row = &observed.table.rows()[target];
         // The number may belong to another target now.
@@ -41,10 +45,10 @@ impl Prober {
             result => result,
         };
         let (reason, by, failure) = match result {
-            ConnectionResult::Unsent if is_retry => {
-                return self.unsent(target, PingReason::Retry, now);
+            ConnectionResult::Unsent => {
+                self.record_result(flight, PingResult::Unsent);
+                return self.judge_unsent(target, sent_for, now);
             }
-            ConnectionResult::Unsent => return self.unsent(target, PingReason::Schedule, now),
             ConnectionResult::Answered { .. } | ConnectionResult::Silent => (None, None, None),
             ConnectionResult::Rejected(reason, by) => (Some(reason), by, None),
             ConnectionResult::Failed(failure) => (Some(RejectionReason::Port), host, Some(failure)),
@@ -69,12 +73,6 @@ impl Prober {
             let shared = self.rejection_key(row).filter(|_| is_icmp_error);
             self.follow_ups.rejections.add(rejected, shared, at);
         }
-        let flight = PingInFlight {
-            target,
-            seq,
-            at,
-            is_retry,
-        };
         self.end(flight, row, failure.is_some(), now);
     }
 

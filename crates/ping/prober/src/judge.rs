@@ -2,7 +2,9 @@
 
 use std::hint::black_box;
 
-use heartprobe_rows::{engine::BATCH, in_flight::PingInFlight, outages::Port};
+use heartprobe_rows::{
+    engine::BATCH, in_flight::PingInFlight, outages::Port, recent_pings::PingResult,
+};
 use heartprobe_time::{Moment, nanos};
 use heartprobe_verdicts::{
     confirm::SuspicionReason,
@@ -80,19 +82,28 @@ impl Prober {
             PingAnswer::None if flight.is_retry || self.was_overtaken(row, flight, before) => {
                 return self.count_without_verdict(row, flight, before);
             }
-            PingAnswer::None if has_failed => Outcome::Missed,
+            PingAnswer::None if has_failed => {
+                self.record_result(flight, PingResult::Missed);
+                Outcome::Missed
+            }
             PingAnswer::None if self.claim_lost_frame(row, flight) => {
                 self.metrics.pings.unsent.inc();
+                self.record_result(flight, PingResult::Unsent);
                 Outcome::Unsent
             }
             PingAnswer::None if self.may_have_lost(row, flight) => {
                 self.need_return_link(row);
+                self.record_result(flight, PingResult::Unsent);
                 Outcome::Unsent
             }
-            PingAnswer::None => match self.judge_silence(flight.target, row.class(), now) {
-                Some(outcome) => outcome,
-                None => return,
-            },
+            PingAnswer::None => {
+                // A dead parent excuses the host, but the ping is lost all the same.
+                self.record_result(flight, PingResult::Missed);
+                match self.judge_silence(flight.target, row.class(), now) {
+                    Some(outcome) => outcome,
+                    None => return,
+                }
+            }
         };
         match outcome {
             Outcome::Missed => self.record_miss(row, flight, before),
@@ -122,12 +133,12 @@ impl Prober {
 
     /// Counts an unanswered ping that says nothing about its target's state.
     fn count_without_verdict(&self, row: &Row, flight: PingInFlight, before: PingState) {
-        if !self.may_have_lost(row, flight) {
+        if self.may_have_lost(row, flight) {
+            self.record_result(flight, PingResult::Unsent);
+        } else {
             let class = &self.fleet.classes[row.class().get()];
             self.metrics.count_missed(class.group, before.state);
-            if !flight.is_retry {
-                self.observed.recent_pings.add(flight.target, None);
-            }
+            self.record_result(flight, PingResult::Missed);
             // A retry has overtaken this scheduled ping.
             if !flight.is_retry && before.state.is_up() && class.confirm_interval.is_none() {
                 let states = &self.observed.target_states;
@@ -148,7 +159,6 @@ impl Prober {
         {
             host.missed = flight.at;
         }
-        observed.recent_pings.add(target, None);
         observed.table.hosts()[target].record_miss();
         observed
             .paths
@@ -191,9 +201,7 @@ impl Prober {
                 .previous_pong(target, row)
                 .unwrap_or(pong);
         }
-        if !flight.is_retry {
-            observed.recent_pings.add(target, Some(pong.1));
-        }
+        self.record_result(flight, PingResult::Answered(pong.1));
         if class.own_histogram {
             observed.rtt_histograms.observe(target, pong);
         }

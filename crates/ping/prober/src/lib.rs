@@ -12,6 +12,7 @@ mod changes;
 mod confirm;
 mod connections;
 mod deaths;
+mod figures;
 mod fitness;
 mod hosts;
 mod judge;
@@ -257,6 +258,7 @@ impl Prober {
         for ended in engine.ended_connections()? {
             self.end_connection(ended, now);
         }
+        self.record_deferred(engine.overdue_replies(), progress.pongs_until);
         self.judge_sessions(progress.beats_until);
         self.judge_deaths(progress.beats_until, now);
 

@@ -1,6 +1,6 @@
 //! Sends the pings that are due, and records which of them left.
 
-use std::collections::HashSet;
+use std::collections::HashMap;
 
 use heartprobe_fleet::mix;
 use heartprobe_os::clock::Clock;
@@ -12,7 +12,7 @@ use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::Outcome;
 use probe_common::index::TargetIndex;
 
-use super::{Prober, prefetch, seconds};
+use super::{Prober, figures::DeferredResults, prefetch, seconds};
 
 /// Pings for one call of the engine: few enough that one timestamp is right for all.
 const BATCH: usize = 1024;
@@ -28,12 +28,26 @@ pub(super) enum PingReason {
     Retry,
 }
 
+impl PingReason {
+    /// Returns a ping that left for this reason.
+    pub(super) fn flight(self, target: TargetIndex, seq: u32, at: Moment) -> PingInFlight {
+        PingInFlight {
+            target,
+            seq,
+            at,
+            is_retry: self == Self::Retry,
+            is_scheduled: self == Self::Schedule,
+        }
+    }
+}
+
 /// The pings between the schedule and their timeout.
 #[derive(Default)]
 pub(super) struct Pings {
     pub(super) flights: PingsInFlight,
-    /// The connections in flight that are retries, by target and sequence number.
-    pub(super) retried_connections: HashSet<(TargetIndex, u32)>,
+    /// The connections in flight that were not scheduled, by target and sequence number.
+    pub(super) extra_connections: HashMap<(TargetIndex, u32), PingReason>,
+    pub(super) deferred: DeferredResults,
     /// Buffers for the pings of one turn and their departures.
     targets: Vec<TargetIndex>,
     departures: Vec<Departure>,
@@ -57,6 +71,10 @@ impl Prober {
             self.metrics.pings.lag.observe(seconds(now.since(first)));
         }
         self.admit_scheduled(&mut due, now);
+        if let Some(listener) = self.observed.ping_listener.get() {
+            let rows = self.observed.table.rows();
+            due.retain(|&target| rows[target].address().is_none() || listener.admit(target, now));
+        }
         for batch in due.chunks_mut(BATCH) {
             // A policer drops the end of a burst, which must not always hold the same targets.
             batch.rotate_left(mix(now.0) as usize % batch.len());
@@ -116,21 +134,15 @@ impl Prober {
             self.unsent(target, reason, now);
             return;
         }
-        let is_retry = reason == PingReason::Retry;
-        let flight = PingInFlight {
-            target,
-            seq,
-            at,
-            is_retry,
-        };
+        let flight = reason.flight(target, seq, at);
         // The engine counts a connection once it is made, and reports its end.
         if !self.fleet.classes[row.class().get()].probe.is_connection() {
             self.observed.target_states.count_ping(target);
             self.pings
                 .flights
                 .push(self.classes[row.class()].timeout_ns.into(), flight);
-        } else if is_retry {
-            self.pings.retried_connections.insert((target, seq));
+        } else if !flight.is_scheduled {
+            self.pings.extra_connections.insert((target, seq), reason);
         }
         match reason {
             PingReason::Schedule => self.follow_ups.confirmations.watch(row.class(), flight),
@@ -141,6 +153,14 @@ impl Prober {
 
     /// Counts a ping that did not leave.
     pub(super) fn unsent(&mut self, target: TargetIndex, reason: PingReason, now: Moment) {
+        if reason == PingReason::Schedule {
+            self.defer_unsent(target, now);
+        }
+        self.judge_unsent(target, reason, now);
+    }
+
+    /// Applies a ping that did not leave to the opinion of its target.
+    pub(super) fn judge_unsent(&mut self, target: TargetIndex, reason: PingReason, now: Moment) {
         if reason == PingReason::Retry {
             return self.metrics.pings.retries_skipped.inc();
         }

@@ -38,16 +38,19 @@ pub struct PingInFlight {
     pub at: Moment,
     /// Whether it is a [retry](heartprobe_fleet::retry).
     pub is_retry: bool,
+    /// Whether it is neither a retry nor a confirming ping.
+    pub is_scheduled: bool,
 }
 
 impl PingInFlight {
-    /// Returns a scheduled or confirming ping.
+    /// Returns a scheduled ping.
     pub const fn new(target: TargetIndex, seq: u32, at: Moment) -> Self {
         Self {
             target,
             seq,
             at,
             is_retry: false,
+            is_scheduled: true,
         }
     }
 }

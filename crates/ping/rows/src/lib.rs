@@ -12,6 +12,7 @@ pub mod marks;
 pub mod neighbours;
 mod observed;
 pub mod outages;
+pub mod packed_rtt;
 pub mod path_quality;
 pub mod paths;
 pub mod probers;
@@ -24,7 +25,7 @@ pub mod table;
 pub mod targets;
 pub mod zeroed;
 
-pub use self::observed::{BeatReceiver, Observed, Sightings};
+pub use self::observed::{BeatReceiver, Observed, PingListener, Sightings};
 
 /// The first digits of the digest of the eBPF sources. The build of `heartprobe-kernel` fails if the digest is outdated.
 pub const EBPF_DIGEST: &str = include_str!("../../../../probe-ebpf/heartprobe.bpf.sha256")

@@ -15,9 +15,17 @@ use probe_common::{
 };
 
 use crate::{
-    engine::Arrival, findings::ConnectionFindings, histograms::RttHistograms,
-    neighbours::SharedNeighbours, path_quality::PathQuality, paths::Paths, probers::ProberHealth,
-    recent_pings::RecentPings, sessions::Sessions, table::Table, targets::TargetStates,
+    engine::Arrival,
+    findings::ConnectionFindings,
+    histograms::RttHistograms,
+    neighbours::SharedNeighbours,
+    path_quality::PathQuality,
+    paths::Paths,
+    probers::ProberHealth,
+    recent_pings::{PingResult, RecentPings},
+    sessions::Sessions,
+    table::Table,
+    targets::TargetStates,
 };
 
 /// For each target that is not `up`, by its key: when another host last reached it, and that host's name.
@@ -27,6 +35,19 @@ pub type Sightings = HashMap<u64, (Moment, Arc<str>)>;
 pub trait BeatReceiver: Debug + Send + Sync {
     /// Returns the fate of a beat and its answer, if any; `None` if the beat is not for this receiver.
     fn receive_beat(&self, beat: &Beat, arrival: Arrival) -> Option<(BeatFate, Option<Message>)>;
+}
+
+/// Follows each scheduled ping, for a command that reports on its whole run. It runs on the thread
+/// of a prober, so it must not block.
+pub trait PingListener: Debug + Send + Sync {
+    /// Returns whether a ping that is due may leave.
+    fn admit(&self, target: TargetIndex, now: Moment) -> bool;
+
+    /// Gets the result of a ping at its timeout.
+    fn add(&self, target: TargetIndex, result: PingResult);
+
+    /// Gets the round-trip time of a ping that was reported as missed.
+    fn add_overdue(&self, target: TargetIndex, rtt_ns: u64);
 }
 
 /// What the probers have seen. Each entry is written by the prober of its target.
@@ -60,6 +81,8 @@ pub struct Observed {
     pub long_stop: OnceLock<Moment>,
     /// Gets each beat before the services do.
     pub beat_receiver: OnceLock<Arc<dyn BeatReceiver>>,
+    /// Gets each scheduled ping.
+    pub ping_listener: OnceLock<Arc<dyn PingListener>>,
 }
 
 impl Observed {
@@ -78,6 +101,7 @@ impl Observed {
             last_answered: AtomicU64::new(0),
             sightings: ArcSwapOption::empty(),
             beat_receiver: OnceLock::new(),
+            ping_listener: OnceLock::new(),
             long_stop: OnceLock::new(),
             table,
         }

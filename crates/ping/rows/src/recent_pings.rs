@@ -1,8 +1,9 @@
-//! The round-trip times of each target's last pings, to show how it went before a host died. Written by the prober.
+//! The results of each target's last scheduled pings, for its jitter and its sparkline. Written by
+//! the prober.
 
 use std::{
     sync::atomic::{
-        AtomicBool, AtomicU8,
+        AtomicBool, AtomicU8, AtomicU16, AtomicU32,
         Ordering::{Acquire, Relaxed, Release},
     },
     time::Duration,
@@ -11,24 +12,73 @@ use std::{
 use probe_common::index::TargetIndex;
 use zerocopy::FromZeros;
 
-use super::zeroed::Zeroed;
+use super::{packed_rtt::PackedRtt, zeroed::Zeroed};
 
 /// How many pings of a target are kept.
 const KEPT: usize = 90;
 
-/// Pings are kept only in fleets up to this size, because each ping takes a byte.
+/// Pings are kept only in fleets up to this size, because each ping takes two bytes.
 const MOST_TARGETS: usize = 200_000;
 
-/// The encoding of a ping: empty, missed, or a round-trip time from `ANSWERED` upwards.
-const NONE: u8 = 0;
-const MISSED: u8 = 1;
-const ANSWERED: u8 = 2;
+/// The entries of a ring that are no [`PackedRtt`].
+const NONE: u16 = 0;
+const UNSENT: u16 = 0xeffe;
+const OVERDUE: u16 = 0xefff;
+/// The low bits are those of the sequence number, by which an overdue reply finds its ping.
+const MISSED: u16 = 0xf000;
 
-/// The low bits of an `f32` that are dropped. The remaining bits give eight steps per doubling.
-const SHIFT: u32 = 20;
+/// What became of a scheduled ping.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PingResult {
+    /// A reply came within the timeout, after this many ns.
+    Answered(u64),
+    /// No reply has come.
+    Missed,
+    /// The ping was missed, and its reply came later.
+    Overdue,
+    /// This machine could not send the ping, or could not receive at that time.
+    Unsent,
+}
 
-/// The shortest time that is stored, ns. The longest is about an hour.
-const SHORTEST: u64 = 1 << 10;
+impl PingResult {
+    /// Returns the round-trip time of an answered ping.
+    pub const fn rtt(self) -> Option<Duration> {
+        match self {
+            Self::Answered(nanos) => Some(Duration::from_nanos(nanos)),
+            _ => None,
+        }
+    }
+
+    #[inline]
+    fn encode(self, seq: u32) -> u16 {
+        match self {
+            Self::Answered(nanos) => PackedRtt::new(nanos.max(1)).0,
+            Self::Missed => MISSED | seq as u16,
+            Self::Overdue => OVERDUE,
+            Self::Unsent => UNSENT,
+        }
+    }
+
+    #[inline]
+    fn decode(entry: u16) -> Option<Self> {
+        match entry {
+            NONE => None,
+            UNSENT => Some(Self::Unsent),
+            OVERDUE => Some(Self::Overdue),
+            MISSED.. => Some(Self::Missed),
+            _ => Some(Self::Answered(PackedRtt(entry).nanos())),
+        }
+    }
+}
+
+/// A target's replies to scheduled pings that came after the timeout.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct OverdueReplies {
+    /// How many there were since the monitor started.
+    pub count: u32,
+    /// The round-trip time of the last one.
+    pub last_rtt: Duration,
+}
 
 /// The last pings of all targets; none in a large fleet.
 #[derive(Debug)]
@@ -39,9 +89,12 @@ pub struct RecentPings {
 
 #[derive(Debug, FromZeros)]
 struct PingRing {
-    pings: [AtomicU8; KEPT],
+    pings: [AtomicU16; KEPT],
     /// Where the next one is stored, in place of the oldest.
     next: AtomicU8,
+    overdue_count: AtomicU32,
+    /// A [`PackedRtt`].
+    overdue_rtt: AtomicU16,
 }
 
 impl PingRing {
@@ -49,17 +102,10 @@ impl PingRing {
     fn clear(&self) {
         let used = self.pings.iter().filter(|ping| ping.load(Relaxed) != NONE);
         used.for_each(|ping| ping.store(NONE, Relaxed));
+        if self.overdue_count.load(Relaxed) != 0 {
+            self.overdue_count.store(0, Relaxed);
+        }
     }
-}
-
-/// Counts one target's pings beyond those that are kept, see [`RecentPings::count_new`].
-#[derive(Clone, Copy, Debug, Default)]
-pub struct PingCounter {
-    /// Pings that were answered or missed. Retries are not among them.
-    pub judged: u32,
-    /// Pings that were answered.
-    pub answered: u32,
-    next: u8,
 }
 
 impl RecentPings {
@@ -87,38 +133,64 @@ impl RecentPings {
         ring.filter(|_| !self.is_off.load(Relaxed))
     }
 
-    /// Adds a ping with its round-trip time, ns; `None`: it was missed. Only for the prober.
+    /// Adds the result of ping `seq`. Only for the prober.
     #[inline]
-    pub fn add(&self, target: TargetIndex, rtt_ns: Option<u64>) {
+    pub fn add(&self, target: TargetIndex, seq: u32, result: PingResult) {
         if let Some(ring) = self.ring(target) {
             let next = usize::from(ring.next.load(Relaxed));
-            ring.pings[next].store(rtt_ns.map_or(MISSED, encode), Relaxed);
+            ring.pings[next].store(result.encode(seq), Relaxed);
             ring.next.store(((next + 1) % KEPT) as u8, Release);
         }
     }
 
-    /// Returns the round-trip times of a target's last pings, oldest first and accurate to 6 %. `None` is a missed ping.
-    pub fn get(&self, target: TargetIndex) -> Vec<Option<Duration>> {
-        let Some(ring) = self.ring(target) else {
-            return Vec::new();
-        };
-        let (newer, older) = ring.pings.split_at(ring.next.load(Relaxed).into());
-        let pings = older.iter().chain(newer).map(|ping| ping.load(Relaxed));
-        pings.filter(|&ping| ping != NONE).map(decode).collect()
+    /// Marks a missed ping as overdue. Returns `false` if the ring has no such ping, as for a
+    /// duplicate or the reply to a retry. Only for the prober.
+    pub fn add_overdue(&self, target: TargetIndex, seq: u32, rtt_ns: u64) -> bool {
+        let missed = PingResult::Missed.encode(seq);
+        if let Some(ring) = self.ring(target)
+            && let Some(ping) = ring.pings.iter().find(|ping| ping.load(Relaxed) == missed)
+        {
+            ping.store(OVERDUE, Relaxed);
+            ring.overdue_rtt.store(PackedRtt::new(rtt_ns).0, Relaxed);
+            ring.overdue_count.fetch_add(1, Release);
+            return true;
+        }
+        false
     }
 
-    /// Adds a target's pings since the last call to `counter`. Call it before 90 have gathered.
-    pub fn count_new(&self, target: TargetIndex, counter: &mut PingCounter) {
-        let Some(ring) = self.ring(target) else {
-            return;
-        };
-        let end = ring.next.load(Acquire);
-        while counter.next != end {
-            let ping = ring.pings[usize::from(counter.next)].load(Relaxed);
-            counter.judged = counter.judged.saturating_add((ping != NONE).into());
-            counter.answered = counter.answered.saturating_add((ping >= ANSWERED).into());
-            counter.next = (counter.next + 1) % KEPT as u8;
+    /// Returns a target's last pings, oldest first.
+    pub fn get(&self, target: TargetIndex) -> impl Iterator<Item = PingResult> {
+        let halves = self
+            .ring(target)
+            .map(|ring| ring.pings.split_at(ring.next.load(Acquire).into()));
+        let (newer, older) = halves.unwrap_or_default();
+        older
+            .iter()
+            .chain(newer)
+            .filter_map(|ping| PingResult::decode(ping.load(Relaxed)))
+    }
+
+    /// Returns the mean absolute difference between the consecutive round-trip times of a target's
+    /// last pings, as `Javg` of mtr; `None` with fewer than two.
+    pub fn jitter(&self, target: TargetIndex) -> Option<Duration> {
+        let (mut previous, mut sum, mut count) = (None, 0, 0);
+        for result in self.get(target) {
+            if let PingResult::Answered(nanos) = result
+                && let Some(previous) = previous.replace(nanos)
+            {
+                sum += nanos.abs_diff(previous);
+                count += 1;
+            }
         }
+        u64::checked_div(sum, count).map(Duration::from_nanos)
+    }
+
+    /// Returns a target's overdue replies, if it has had any.
+    pub fn overdue(&self, target: TargetIndex) -> Option<OverdueReplies> {
+        let ring = self.ring(target)?;
+        let count = ring.overdue_count.load(Acquire);
+        let last_rtt = Duration::from_nanos(PackedRtt(ring.overdue_rtt.load(Relaxed)).nanos());
+        (count > 0).then_some(OverdueReplies { count, last_rtt })
     }
 
     /// Forgets a target, because its number may be reused. Only for the prober.
@@ -129,70 +201,87 @@ impl RecentPings {
     }
 }
 
-fn encode(rtt_ns: u64) -> u8 {
-    let steps = |nanos: u64| (nanos as f32).to_bits() >> SHIFT;
-    ANSWERED + (steps(rtt_ns.max(SHORTEST)) - steps(SHORTEST)) as u8
-}
-
-fn decode(ping: u8) -> Option<Duration> {
-    let steps = u32::from(ping.checked_sub(ANSWERED)?) + ((SHORTEST as f32).to_bits() >> SHIFT);
-    // The middle of a step.
-    let nanos = f32::from_bits(steps << SHIFT | 1 << (SHIFT - 1));
-    Some(Duration::from_nanos(nanos as u64))
-}
-
 #[cfg(test)]
 mod tests {
-    use super::*;
-
-    #[test]
-    fn counter_outlasts_the_ring() {
-        let (pings, mut counter) = (RecentPings::new(1), PingCounter::default());
-        for ping in 1..=400 {
-            pings.add(TargetIndex(0), (ping % 4 != 0).then_some(1));
-            if ping % 50 == 0 {
-                pings.count_new(TargetIndex(0), &mut counter);
-            }
-        }
-        assert_eq!((counter.judged, counter.answered), (400, 300));
-    }
+    use super::{
+        PingResult::{Answered, Missed, Overdue, Unsent},
+        *,
+    };
 
     #[test]
     fn last_pings_are_kept_in_order() {
         let (pings, target) = (RecentPings::new(2), TargetIndex(1));
-        assert_eq!(pings.get(target), []);
-        pings.add(target, Some(7));
-        pings.add(target, None);
-        let shortest = Duration::from_nanos(1088);
-        assert_eq!(pings.get(target), [Some(shortest), None]);
-        for _ in 0..KEPT - 1 {
-            pings.add(target, Some(5_000_000));
+        let results = [Answered(7), Unsent, Missed];
+        for result in results {
+            pings.add(target, u32::MAX, result);
         }
-        let kept = pings.get(target);
-        assert_eq!((kept.len(), kept[0]), (KEPT, None));
-        assert_eq!(pings.get(TargetIndex(0)), []);
+        assert!(pings.get(target).eq(results));
+        for _ in 0..KEPT - 1 {
+            pings.add(target, 1, Answered(u64::MAX));
+        }
+        assert_eq!(pings.get(target).next(), Some(Missed));
+        assert_eq!(
+            pings.get(target).filter_map(PingResult::rtt).count(),
+            KEPT - 1
+        );
+        assert_eq!(pings.get(TargetIndex(0)).count(), 0);
         pings.clear(target);
-        assert_eq!(pings.get(target), []);
+        assert_eq!(pings.get(target).count(), 0);
     }
 
     #[test]
-    fn times_are_right_to_6_percent() {
-        for rtt_ns in [1_024, 1_500, 99_999, 1_000_000, 123_456_789, 60_000_000_000] {
-            let stored = decode(encode(rtt_ns)).unwrap().as_nanos() as f64;
-            let error = (stored / rtt_ns as f64 - 1.0).abs();
-            assert!(error < 0.063, "{rtt_ns} ns: {stored}");
+    fn jitter_is_right_on_short_and_long_paths() {
+        // The shortest time and the spread, µs.
+        for (base, spread) in [
+            (200, 30),
+            (21_000, 10),
+            (134_000, 2_400),
+            (600_000, 100),
+            (600_000, 27_000),
+        ] {
+            let (pings, target) = (RecentPings::new(1), TargetIndex(0));
+            let time = |ping| base * 1_000 + heartprobe_fleet::mix(ping) % (spread * 1_000);
+            let times: Vec<u64> = (0..45).map(time).collect();
+            for &time in &times {
+                pings.add(target, 1, Answered(time));
+                pings.add(target, 1, Missed);
+            }
+            let sum: u64 = times.windows(2).map(|pair| pair[0].abs_diff(pair[1])).sum();
+            let error = pings
+                .jitter(target)
+                .unwrap()
+                .abs_diff(Duration::from_nanos(sum / 44));
+            assert!(
+                error < Duration::from_micros(base) / 5_000,
+                "{base} µs: {error:?}"
+            );
         }
+    }
+
+    #[test]
+    fn overdue_reply_counts_once_and_only_for_a_missed_ping() {
+        let (pings, target) = (RecentPings::new(1), TargetIndex(0));
+        for (seq, result) in [(1, Answered(7)), (2, Missed), (4, Missed)] {
+            pings.add(target, seq, result);
+        }
+        let counted = [1, 2, 2, 3].map(|seq| pings.add_overdue(target, seq, 1 << 31));
+        assert_eq!(counted, [false, true, false, false]);
+        assert!(pings.get(target).eq([Answered(7), Overdue, Missed]));
+        let OverdueReplies { count, last_rtt } = pings.overdue(target).unwrap();
+        assert_eq!((count, last_rtt.as_nanos()), (1, 1 << 31));
+        pings.clear(target);
+        assert_eq!(pings.overdue(target), None);
     }
 
     #[test]
     fn large_fleets_keep_none() {
         let (pings, target) = (RecentPings::new(1 << 20), TargetIndex(5));
-        pings.add(target, Some(1));
+        pings.add(target, 1, Answered(1));
         pings.set_fleet_size(MOST_TARGETS + 1);
-        pings.add(target, Some(1));
-        assert_eq!(pings.get(target), []);
+        pings.add(target, 2, Answered(1));
+        assert_eq!(pings.get(target).count(), 0);
         pings.set_fleet_size(MOST_TARGETS);
-        pings.add(target, None);
-        assert_eq!(pings.get(target), [None]);
+        pings.add(target, 3, Missed);
+        assert!(pings.get(target).eq([Missed]));
     }
 }

@@ -126,12 +126,7 @@ mod tests {
     const SECOND: u64 = 1_000_000_000;
 
     const fn ping(target: u32, at: u64) -> PingInFlight {
-        PingInFlight {
-            is_retry: false,
-            target: TargetIndex(target),
-            seq: 0,
-            at: Moment(at),
-        }
+        PingInFlight::new(TargetIndex(target), 0, Moment(at))
     }
 
     /// A ping to a port at which nothing listens, and the address.

@@ -63,6 +63,10 @@ struct TargetEntry {
     tally: [AtomicU16; 2],
     /// Pings that left. The row's own count decreases when a ping could not be sent.
     pings: AtomicU32,
+    /// Scheduled pings that were answered or missed.
+    scheduled: AtomicU32,
+    /// The missed ones among them.
+    scheduled_missed: AtomicU32,
     /// Late pongs.
     late: AtomicU32,
     /// The host's boot, as last reported; 0 = not known.
@@ -73,7 +77,7 @@ struct TargetEntry {
     previous_rtt: AtomicU32,
 }
 
-const _: () = assert!(size_of::<TargetEntry>() == 40);
+const _: () = assert!(size_of::<TargetEntry>() == 48);
 
 /// What is counted of a target.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -233,6 +237,30 @@ impl TargetStates {
         pings.store(pings.load(Relaxed).wrapping_add(1), Relaxed);
     }
 
+    /// Counts a scheduled ping at its timeout. Only for the prober.
+    #[inline]
+    pub fn count_scheduled(&self, target: TargetIndex, is_missed: bool) {
+        let entry = &self.entries[target];
+        let increment =
+            |count: &AtomicU32| count.store(count.load(Relaxed).wrapping_add(1), Relaxed);
+        increment(&entry.scheduled);
+        if is_missed {
+            increment(&entry.scheduled_missed);
+        }
+    }
+
+    /// Returns how many scheduled pings of a target were answered or missed.
+    #[inline]
+    pub fn scheduled(&self, target: TargetIndex) -> u32 {
+        self.entries[target].scheduled.load(Relaxed)
+    }
+
+    /// Returns how many scheduled pings of a target were missed.
+    #[inline]
+    pub fn scheduled_missed(&self, target: TargetIndex) -> u32 {
+        self.entries[target].scheduled_missed.load(Relaxed)
+    }
+
     /// Saves the last ping's round-trip time, which the next pong replaces in the row. Only for
     /// the prober, before each ping.
     #[inline]
@@ -283,6 +311,8 @@ impl TargetStates {
             loss,
             tally,
             pings,
+            scheduled,
+            scheduled_missed,
             late,
             boot,
             boots,
@@ -291,7 +321,7 @@ impl TargetStates {
         for count in tally {
             count.store(0, Relaxed);
         }
-        for word in [pings, late, boot, boots] {
+        for word in [pings, scheduled, scheduled_missed, late, boot, boots] {
             word.store(0, Relaxed);
         }
         self.update_mark(target);

@@ -24,7 +24,7 @@ pub(super) enum Kept {
 /// loss, flapping and maintenance add one each.
 pub const SERIES_PER_TARGET: usize = PER_TARGET.len();
 
-pub(super) const PER_TARGET: [PerTarget; 14] = [
+pub(super) const PER_TARGET: [PerTarget; 17] = [
     PerTarget {
         name: "heartprobe_target_up",
         kind: "gauge",
@@ -64,6 +64,28 @@ pub(super) const PER_TARGET: [PerTarget; 14] = [
         help: "Round-trip time of the newest pong.",
         kept: Kept::None,
         value: |reading| reading.rtt().map(SampleValue::Seconds),
+    },
+    PerTarget {
+        name: "heartprobe_target_jitter_seconds",
+        kind: "gauge",
+        help: "Mean difference between consecutive round-trip times of the last 90 scheduled pings.",
+        kept: Kept::None,
+        value: |reading| reading.jitter().map(SampleValue::Seconds),
+    },
+    // Read before the total, so that a scrape never has more missed pings than pings.
+    PerTarget {
+        name: "heartprobe_target_scheduled_pings_missed_total",
+        kind: "counter",
+        help: "Scheduled pings without a reply within the timeout.",
+        kept: Kept::None,
+        value: |reading| reading.scheduled_pings_missed().map(SampleValue::Number),
+    },
+    PerTarget {
+        name: "heartprobe_target_scheduled_pings_total",
+        kind: "counter",
+        help: "Scheduled pings that were answered or missed, without retries and pings in flight.",
+        kept: Kept::None,
+        value: |reading| reading.scheduled_pings().map(SampleValue::Number),
     },
     PerTarget {
         name: "heartprobe_target_pings_total",

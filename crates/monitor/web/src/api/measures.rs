@@ -3,6 +3,9 @@
 //! A silent target has none, because its last values would look like the present.
 
 use heartprobe_live::readings::TargetReading;
+use heartprobe_rows::recent_pings::PingResult;
+
+use super::targets::PingMark;
 
 /// Returns the last round-trip time, s.
 pub(super) fn rtt(reading: &TargetReading<'_>) -> Option<f64> {
@@ -17,24 +20,29 @@ pub(super) fn loss(reading: &TargetReading<'_>) -> Option<f64> {
         .filter(|_| reading.answers() || history.is_lossy())
 }
 
-/// Returns the mean absolute difference between consecutive round-trip times, s, as `Javg` of mtr.
+/// Returns the jitter, s.
 pub(super) fn jitter(reading: &TargetReading<'_>) -> Option<f64> {
-    let recent = reading.answers().then(|| reading.recent_rtts())?;
-    let mut times = recent.iter().flatten().map(|rtt| rtt.as_nanos() as u64);
-    let (mut previous, mut sum, mut count) = (times.next()?, 0, 0_u32);
-    for time in times {
-        sum += time.abs_diff(previous);
-        count += 1;
-        previous = time;
-    }
-    (count > 0).then(|| sum as f64 / f64::from(count) / 1e9)
+    Some(reading.jitter()?.as_secs_f64())
 }
 
-/// Returns the round-trip times (s) of the last `count` pings, oldest first; `None`: missed.
-pub(super) fn last_pings(reading: &TargetReading<'_>, count: usize) -> Vec<Option<f64>> {
-    let recent = reading.recent_rtts();
+/// Returns the last `count` pings, oldest first: the round-trip times (s) of those that were sent,
+/// and the marks of all, unless the times say everything.
+pub(super) fn last_pings(
+    reading: &TargetReading<'_>,
+    count: usize,
+) -> (Vec<Option<f64>>, Vec<PingMark>) {
+    let recent = reading.recent_pings();
     let last = &recent[recent.len().saturating_sub(count)..];
-    last.iter()
-        .map(|rtt| rtt.map(|rtt| rtt.as_secs_f64()))
-        .collect()
+    let sent = last.iter().filter(|&&ping| ping != PingResult::Unsent);
+    let times = sent.map(|ping| Some(ping.rtt()?.as_secs_f64())).collect();
+    if !last.contains(&PingResult::Unsent) && !last.contains(&PingResult::Overdue) {
+        return (times, Vec::new());
+    }
+    let marks = last.iter().map(|ping| match ping {
+        PingResult::Answered(_) => PingMark::Answered,
+        PingResult::Missed => PingMark::Missed,
+        PingResult::Overdue => PingMark::Overdue,
+        PingResult::Unsent => PingMark::Unsent,
+    });
+    (times, marks.collect())
 }

@@ -37,9 +37,17 @@ pub struct TargetDetail {
     pub interval_seconds: f64,
     /// Longer round-trip times are late, s.
     pub late_after_seconds: f64,
-    /// The round-trip times of the last 90 pings (s) to 6 %, oldest first; `null`: missed. Fleets of more than 200,000 targets keep
+    /// The round-trip times of the last 90 pings (s), oldest first; `null`: missed. Fleets of more than 200,000 targets keep
     /// none.
     pub recent_rtt_seconds: Vec<Option<f64>>,
+    /// How many replies to scheduled pings came after the timeout, if any did.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub overdue_replies: Option<u32>,
+    /// The round-trip time of the last of these, s.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub overdue_rtt_seconds: Option<f64>,
+    /// How much of the last round trip the host spent itself, s, if it reports its times.
+    pub host_time_seconds: Option<f64>,
     /// What this monitor alone thinks of it. In a cluster the verdict can be another one. `unknown` if only others observe it.
     #[serde(default)]
     pub opinion: String,
@@ -74,6 +82,9 @@ impl TargetDetail {
             interval_seconds: class.interval.as_secs_f64(),
             late_after_seconds: class.late_after.as_secs_f64(),
             recent_rtt_seconds: Vec::new(),
+            overdue_replies: None,
+            overdue_rtt_seconds: None,
+            host_time_seconds: None,
             opinion: State::Unknown.name().to_owned(),
             votes: Vec::new(),
             paths: Vec::new(),
@@ -86,11 +97,20 @@ impl TargetDetail {
 
     fn new(overview: &Overview<'_>, reading: &TargetReading<'_>) -> Self {
         let path = |(source_port, loss)| PathReport { source_port, loss };
+        let (recent_rtt_seconds, ping_results) = measures::last_pings(reading, usize::MAX);
+        let overdue = reading.overdue_replies();
+        let host_time = reading.host_time().filter(|_| reading.answers());
         Self {
-            summary: TargetSummary::new(overview, reading),
+            summary: TargetSummary {
+                ping_results,
+                ..TargetSummary::new(overview, reading)
+            },
             interval_seconds: reading.class.interval.as_secs_f64(),
             late_after_seconds: reading.class.late_after.as_secs_f64(),
-            recent_rtt_seconds: measures::last_pings(reading, usize::MAX),
+            recent_rtt_seconds,
+            overdue_replies: overdue.map(|overdue| overdue.count),
+            overdue_rtt_seconds: overdue.map(|overdue| overdue.last_rtt.as_secs_f64()),
+            host_time_seconds: host_time.map(|time| time.as_secs_f64()),
             opinion: reading.opinion().name().to_owned(),
             votes: Vec::new(),
             paths: reading.paths().map(path).collect(),

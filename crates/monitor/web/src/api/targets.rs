@@ -99,6 +99,25 @@ pub struct TargetSummary {
     /// The round-trip times (s) of its last pings if requested, oldest first; `null`: missed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sparkline: Vec<Option<f64>>,
+    /// What became of each of these pings, and of the unsent ones between them. Empty unless one
+    /// was overdue or unsent.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ping_results: Vec<PingMark>,
+}
+
+/// What became of a scheduled ping.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum PingMark {
+    /// The reply came within the timeout.
+    Answered,
+    /// The reply came after the timeout.
+    Overdue,
+    /// The monitor could not send the ping, or could not receive at that time.
+    Unsent,
+    /// No reply came. A mark of a later release is read as this one.
+    #[serde(other)]
+    Missed,
 }
 
 /// What became of pings.
@@ -227,10 +246,14 @@ impl TargetSummary {
     /// to `pings` pings.
     pub(super) fn of(overview: &Overview<'_>, index: TargetIndex, pings: usize) -> Option<Self> {
         match overview.reading(index) {
-            Some(reading) => Some(Self {
-                sparkline: measures::last_pings(&reading, pings),
-                ..Self::new(overview, &reading)
-            }),
+            Some(reading) => {
+                let (sparkline, ping_results) = measures::last_pings(&reading, pings);
+                Some(Self {
+                    sparkline,
+                    ping_results,
+                    ..Self::new(overview, &reading)
+                })
+            }
             None => Some(Self::elsewhere(overview, &overview.target(index)?)),
         }
     }
@@ -258,6 +281,7 @@ impl TargetSummary {
             rtt_seconds: None,
             jitter_seconds: None,
             sparkline: Vec::new(),
+            ping_results: Vec::new(),
             rtt_quantiles: None,
             worst_path: None,
             cpu_load: None,
@@ -316,6 +340,7 @@ impl TargetSummary {
             rtt_seconds: measures::rtt(reading),
             jitter_seconds: measures::jitter(reading),
             sparkline: Vec::new(),
+            ping_results: Vec::new(),
             rtt_quantiles,
             worst_path,
             cpu_load,

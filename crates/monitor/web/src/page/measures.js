@@ -17,7 +17,7 @@ export const SPARKLINE = 60;
 /** The title and the definition of each figure, by the name of its order in the API. */
 export const MEASURES = {
     rtt: ['RTT', 'The round-trip time of the last ping'],
-    jitter: ['Jitter', 'The mean difference between consecutive round-trip times, over the last 90 pings. It is rough below a tenth of the RTT'],
+    jitter: ['Jitter', 'The mean difference between consecutive round-trip times, over the last 90 pings'],
     loss: ['Loss', 'Of the last 60 pings, without outages'],
 };
 
@@ -32,6 +32,20 @@ export function delayText(seconds) {
     }
     const value = 1000 * seconds;
     return `${value >= 100 ? number(Math.round(value)) : value >= 1 ? value.toPrecision(3) : value && value.toFixed(3)} ms`;
+}
+
+/**
+ * Formats a jitter. It comes from times with about four digits, so a longer round trip leaves it
+ * fewer decimals.
+ * @param {Measured} host
+ * @returns {string}
+ */
+export function jitterText({ jitter_seconds: jitter, rtt_seconds: rtt }) {
+    if (typeof jitter !== 'number') {
+        return '';
+    }
+    const decimals = [0.01, 0.1, 1].filter((limit) => Math.max(jitter, rtt ?? 0) < limit).length;
+    return `${(1000 * jitter).toFixed(decimals)} ms`;
 }
 
 /**
@@ -63,10 +77,11 @@ export function measureHeaders(content = (_, title) => title) {
  * @param {Measured} host
  * @returns {HTMLElement[]}
  */
-export function measureCells({ rtt_seconds: rtt, jitter_seconds: jitter, loss, sparkline: pings }) {
+export function measureCells(host) {
+    const { rtt_seconds: rtt, loss, sparkline: pings } = host;
     return [
         element('td', { className: 'figure rtt' }, delayText(rtt)),
-        element('td', { className: 'figure jitter' }, delayText(jitter)),
+        element('td', { className: 'figure jitter' }, jitterText(host)),
         element('td', { className: `figure loss ${loss ? 'some' : ''}` }, lossText(loss)),
         element('td', { className: 'recent' }, pings ? sparkline(pings) : null),
     ];

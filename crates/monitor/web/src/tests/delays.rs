@@ -1,5 +1,6 @@
 //! Delay, jitter and loss in lists, for groups and on the map.
 
+use heartprobe_rows::recent_pings::PingResult;
 use heartprobe_rows::targets::Opinion;
 use heartprobe_verdicts::{
     loss::{LossHistory, LossPolicy},
@@ -22,7 +23,11 @@ fn pinged(hosts: &[Vec<u32>]) -> Server {
             if let Some(rtt) = rtt {
                 observed.record_connection(index, seq, rtt, false);
             }
-            observed.recent_pings.add(index, rtt);
+            observed.recent_pings.add(
+                index,
+                seq,
+                rtt.map_or(PingResult::Missed, PingResult::Answered),
+            );
             loss = loss.after(rtt.is_none().into(), rtt.is_some(), LossPolicy::default());
         }
         observed.target_states.restore_loss(index, loss);

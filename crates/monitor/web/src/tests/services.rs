@@ -1,5 +1,6 @@
 //! Services as a list, and the last pings of a target.
 
+use heartprobe_rows::recent_pings::PingResult;
 use serde_json::{Value, json};
 
 use super::*;
@@ -38,11 +39,18 @@ fn services_are_found_by_group_state_and_text() {
 fn target_has_its_last_pings() {
     let sample = sample();
     let pings = &sample.live.observed.recent_pings;
-    pings.add(TargetIndex(0), Some(1_000_000));
-    pings.add(TargetIndex(0), None);
+    pings.add(TargetIndex(0), 1, PingResult::Answered(1_000_000));
+    pings.add(TargetIndex(0), 0, PingResult::Unsent);
+    pings.add(TargetIndex(0), 2, PingResult::Missed);
+    pings.add_overdue(TargetIndex(0), 2, 1 << 30);
     let mut server = Server::start(sample);
     let target = get(&server, "/api/v1/targets/web/web-1.example.org");
-    assert_eq!(target["recent_rtt_seconds"], json!([0.001_015_808, null]));
+    assert_eq!(target["recent_rtt_seconds"], json!([0.000_999_936, null]));
+    assert_eq!(
+        target["ping_results"],
+        json!(["answered", "unsent", "overdue"])
+    );
+    assert_eq!(target["overdue_replies"], 1);
     assert_eq!(target["target"], "web-1.example.org");
     server.stop();
 }

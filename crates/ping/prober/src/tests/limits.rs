@@ -172,6 +172,27 @@ fn hosts_with_a_long_interval_share_the_neighbour_table() {
 }
 
 #[test]
+fn retries_and_confirming_pings_do_not_inflate_a_burst_of_loss() {
+    for confirm_interval in [None, Some(Duration::from_millis(200))] {
+        let mut site = Site::new(
+            1,
+            Class {
+                confirm_interval,
+                ..every(Duration::from_secs(1))
+            },
+        );
+        site.network.rtt = |second| (!(5..7).contains(&(second % 20))).then_some(1_000);
+        site.run(102);
+        let (states, target) = (&site.network.observed.target_states, TargetIndex(0));
+        assert!(states.pings(target) > 110);
+        assert_eq!(
+            (states.scheduled(target), states.scheduled_missed(target)),
+            (100, 10)
+        );
+    }
+}
+
+#[test]
 fn each_ping_keeps_its_own_result_when_the_timeout_equals_the_interval() {
     const MILLIS: [Option<u32>; 9] = [
         Some(1),
@@ -197,7 +218,7 @@ fn each_ping_keeps_its_own_result_when_the_timeout_equals_the_interval() {
         let observed = &site.network.observed;
         let pings = observed.recent_pings.get(TargetIndex(0));
         let millis = |rtt: Duration| (rtt.as_secs_f64() * 1e3).round() as u32;
-        let pings: Vec<_> = pings.iter().map(|rtt| rtt.map(millis)).collect();
+        let pings: Vec<_> = pings.map(|ping| ping.rtt().map(millis)).collect();
         assert_eq!(pings[..MILLIS.len()], MILLIS, "retries: {retries}");
         if !retries {
             assert_eq!(
