@@ -2,32 +2,60 @@
 
 use std::sync::LazyLock;
 
-use regex::Regex;
+use regex::{Captures, Regex};
 
 /// What a file seems to be, and a pattern that no list of hosts has. The first match counts.
-static FORMATS: LazyLock<[(&str, Regex); 8]> =
-    LazyLock::new(|| {
-        [
+static FORMATS: LazyLock<[(&str, Regex); 9]> = LazyLock::new(|| {
+    [
         ("a Nagios configuration", r"^\s*define\s+\w+\s*\{"),
-        ("an Icinga configuration", r#"^\s*(object|template) \w+ ".*"\s*\{"#),
+        (
+            "an Icinga configuration",
+            r#"^\s*(object|template) \w+ ".*"\s*\{"#,
+        ),
         (
             "an Ansible inventory",
             r"^([^#\n]*[ \t])?ansible_\w+ *[=:]|^\s*\[[\w-]+:(children|vars)\]|^[\w.-]+\[\w+:\w+\]",
         ),
-        ("an SSH configuration", r"(?i)^\s*host .+\s+(hostname|user|port|identityfile) "),
+        (
+            "an SSH configuration",
+            r"(?i)^\s*host .+\s+(hostname|user|port|identityfile) ",
+        ),
+        (
+            "the output of Nmap",
+            r"^(Starting Nmap |Nmap scan report for |Host: \S+ \(.*\)\s+Status: )",
+        ),
         ("JSON", r#"\A\s*(\[\s*[{"]|\{\s*")"#),
         ("XML", r"\A\s*<[?!\w]"),
-        ("an INI, TOML or SmokePing file", r#"^\s*[a-z_]+ *= *[\w/"'\[]"#),
+        (
+            "an INI, TOML or SmokePing file",
+            r#"^\s*[a-z_]+ *= *[\w/"'\[]"#,
+        ),
         // Plain items below a title are a typed list as well, and are read correctly.
-        ("YAML", r"^([ \t]*- +|[ \t]+)[a-z_][\w.-]*:( |$)|^[a-z_]\w*: +[\[{]"),
+        (
+            "YAML",
+            r"^([ \t]*- +|[ \t]+)[a-z_][\w.-]*:( |$)|^[a-z_]\w*: +[\[{]",
+        ),
     ]
-    .map(|(name, pattern)| (name, Regex::new(&format!("(?mR){pattern}")).expect("a valid pattern")))
-    });
+    .map(|(name, pattern)| {
+        (
+            name,
+            Regex::new(&format!("(?mR){pattern}")).expect("a valid pattern"),
+        )
+    })
+});
+
+/// A quoted cell of a table, which can have any text, and the delimiter before it.
+static QUOTED_CELL: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new(r#"(?m)(^|[,;|\t])"(?:[^"]|"")*""#).expect("a valid pattern"));
 
 /// Returns why a text is no list of hosts. The message quotes nothing, as the text may have secrets.
 pub fn refusal(text: &str) -> Option<String> {
+    let text = QUOTED_CELL.replace_all(text, |cell: &Captures<'_>| {
+        let line_breaks: String = cell[0].matches('\n').collect();
+        format!("{}\"{line_breaks}\"", &cell[1])
+    });
     FORMATS.iter().find_map(|(name, pattern)| {
-        let line = text[..pattern.find(text)?.end()].lines().count();
+        let line = text[..pattern.find(&text)?.end()].lines().count();
         Some(format!(
             "judging by line {line}, this is {name}, not a list of hosts; write one host on each \
              line, or see the other formats in: heartprobe import --help"

@@ -11,12 +11,21 @@ use crate::{
     secrets,
 };
 
+/// A line or a row of a list.
+#[derive(Debug, PartialEq, Eq)]
+pub struct ListedHost {
+    /// A DNS name, address, network or URL, as it is written.
+    pub address: String,
+    /// What a table calls the host.
+    pub name: Option<String>,
+}
+
 /// The hosts of a file.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct HostList {
-    /// Names, addresses, networks and URLs as they are written, each once.
-    pub hosts: Vec<String>,
+    /// The hosts, each once.
+    pub hosts: Vec<ListedHost>,
     /// What was skipped, and why.
     pub skipped: Vec<String>,
 }
@@ -32,7 +41,11 @@ impl HostList {
         encoding::decode(bytes, file)
             .and_then(|text| read(&text, Expected::ListOrTable, &mut group))
             .map_err(|what| Errors(vec![format!("{}: {what}", file.display())]))?;
-        let hosts = group.addresses().map(str::to_owned).collect();
+        let hosts = group.addresses().map(|(address, name)| ListedHost {
+            address: address.to_owned(),
+            name: name.map(str::to_owned),
+        });
+        let hosts = hosts.collect();
         let notes = group.into_notes();
         let skipped = notes
             .iter()
@@ -67,12 +80,20 @@ mod tests {
         HostList::parse(text.as_bytes(), Path::new("hosts")).unwrap()
     }
 
+    fn hosts(list: &HostList) -> Vec<String> {
+        let text = |ListedHost { address, name }: &ListedHost| match name {
+            Some(name) => format!("{name}={address}"),
+            None => address.clone(),
+        };
+        list.hosts.iter().map(text).collect()
+    }
+
     #[test]
     fn ports_and_urls_are_kept() {
         let list = parse(
             "\u{feff}# a, b\r\ndb:22\r\nDB:22\r\ndb:23\r\nhttp://a/x\r\nhttp://a/X\r\nhttp://u:hunter2@a/\r\n",
         );
-        assert_eq!(list.hosts, ["db:22", "db:23", "http://a/x", "http://a/X"]);
+        assert_eq!(hosts(&list), ["db:22", "db:23", "http://a/x", "http://a/X"]);
         let skipped = list.skipped.concat();
         assert!(
             skipped.starts_with("line 7: ") && !skipped.contains("hunter2"),
@@ -81,9 +102,44 @@ mod tests {
     }
 
     #[test]
-    fn table_gives_its_addresses() {
-        let list = parse("name;ip\nweb;192.0.2.1\ndb;192.0.2.2\n");
-        assert_eq!(list.hosts, ["192.0.2.1", "192.0.2.2"]);
-        assert!(list.skipped.is_empty());
+    fn table_gives_its_addresses_and_names() {
+        for text in [
+            "name;ip\nweb;192.0.2.1\ndatabase;192.0.2.2\n",
+            "web\t\t192.0.2.1\ndatabase\t192.0.2.2\n",
+            "web\t\t192.0.2.1\told\ndatabase\t192.0.2.2\n",
+            "Name\t\tIP\nweb\t192.0.2.1\ndatabase\t192.0.2.2\n",
+            "Site\tName\tIP\n\tweb\t192.0.2.1\nfra\tdatabase\t192.0.2.2\n",
+            "Name,IP,Note\nweb,192.0.2.1/24,\"a \"\"b\"\"\n- owner: ops\"\ndatabase,192.0.2.2/24,\n",
+        ] {
+            let list = parse(text);
+            assert_eq!(
+                hosts(&list),
+                ["web=192.0.2.1", "database=192.0.2.2"],
+                "{text}"
+            );
+            assert!(list.skipped.is_empty(), "{text}");
+        }
+        let sites = parse("fra,192.0.2.1\nfra,192.0.2.2\n");
+        assert_eq!(hosts(&sites), ["192.0.2.1", "192.0.2.2"]);
+    }
+
+    #[test]
+    fn words_of_other_files_do_not_become_hosts() {
+        for (text, cause) in [
+            (
+                "Name,Role\nAP 1,AP\nnode4,Server\n",
+                "no column of addresses",
+            ),
+            (
+                "Name\tRole\nAP 1\tAP\nnode4\tServer\n",
+                "no column of addresses",
+            ),
+            ("Rechner;Ort\nAP 1;Bonn\n", "no column of addresses"),
+            ("Nmap scan report for 192.0.2.1\nHost is up.\n", "Nmap"),
+            ("Host: 192.0.2.1 ()\tStatus: Up\n", "Nmap"),
+        ] {
+            let Errors(errors) = HostList::parse(text.as_bytes(), Path::new("hosts")).unwrap_err();
+            assert!(errors[0].contains(cause), "{errors:?}");
+        }
     }
 }

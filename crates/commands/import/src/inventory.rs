@@ -58,9 +58,17 @@ fn skip(row: &Row, why: &str, secrets: &[usize], group: &mut ImportedGroup) {
 /// # Errors
 /// If the table cannot be read without guessing.
 pub fn read(text: &str, expected: Expected<'_>, group: &mut ImportedGroup) -> Result<bool, String> {
-    let mut has_columns = false;
+    let (mut has_columns, mut has_headings) = (false, false);
     for delimiter in DELIMITERS {
+        if !text.contains(char::from(delimiter)) {
+            continue;
+        }
         let (mut rows, open_quote) = split(text, delimiter);
+        if delimiter == b'\t' && layout::is_aligned(&rows) {
+            for row in &mut rows {
+                row.cells.retain(|cell| !cell.is_empty());
+            }
+        }
         let cells = rows.iter_mut().flat_map(|row| &mut row.cells);
         cells
             .filter(|cell| is_formula_error(cell))
@@ -77,6 +85,7 @@ pub fn read(text: &str, expected: Expected<'_>, group: &mut ImportedGroup) -> Re
             {
                 return Err("the table has headings, but no rows".to_owned());
             }
+            has_headings |= layout::is_headed_table(&rows, delimiter);
             has_columns |= rows
                 .iter()
                 .any(|row| !row.is_comment() && row.cells.len() > 1);
@@ -86,7 +95,11 @@ pub fn read(text: &str, expected: Expected<'_>, group: &mut ImportedGroup) -> Re
             return Err(quote.to_string());
         }
         for (rows, layout) in tables.into_iter().zip(layouts) {
-            if let Some(layout) = layout {
+            if let Some(mut layout) = layout {
+                // A configuration keeps such a column as a label, but the one-liner shows none.
+                if group.is_verbatim && layout.begins_with_names(rows) {
+                    layout.name = Some(0);
+                }
                 add_rows(rows, &layout, group);
                 continue;
             }
@@ -103,6 +116,9 @@ pub fn read(text: &str, expected: Expected<'_>, group: &mut ImportedGroup) -> Re
         )),
         Expected::Table(None) if has_columns => Err(
             "cannot tell which column has the addresses; name it: heartprobe import csv --address-column HEADING FILE".to_owned(),
+        ),
+        Expected::ListOrTable if has_headings => Err(
+            "this table has no column of addresses; add one, or give a column of DNS names the heading Hostname".to_owned(),
         ),
         _ => Ok(false),
     }

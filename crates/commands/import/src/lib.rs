@@ -30,7 +30,7 @@ use heartprobe_os::{program::refuse, stdout};
 use heartprobe_values::is_invisible;
 use heartprobe_yaml::problem::{self, Errors, Place, Problems};
 
-pub use self::host_list::HostList;
+pub use self::host_list::{HostList, ListedHost};
 use self::{
     inventory::Expected,
     output::{ImportedConfig, ImportedGroup},

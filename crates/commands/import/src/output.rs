@@ -116,9 +116,11 @@ impl ImportedGroup {
         notes.map(move |note| format!("{name}: {note}"))
     }
 
-    /// Returns the addresses of its targets.
-    pub fn addresses(&self) -> impl Iterator<Item = &str> {
-        self.targets.iter().map(|target| &*target.address)
+    /// Returns the address and the name of each target.
+    pub fn addresses(&self) -> impl Iterator<Item = (&str, Option<&str>)> {
+        self.targets
+            .iter()
+            .map(|target| (&*target.address, target.name.as_deref()))
     }
 
     /// Returns its comments.

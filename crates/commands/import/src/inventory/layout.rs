@@ -1,6 +1,6 @@
 //! Finds the headings of a table, and its columns of addresses and names.
 
-use std::{cmp::Reverse, net::IpAddr};
+use std::{cmp::Reverse, collections::HashSet, net::IpAddr};
 
 use heartprobe_values::address;
 
@@ -122,6 +122,18 @@ impl Layout {
         }))
     }
 
+    /// Returns whether a table without headings has a different word before each address.
+    pub fn begins_with_names(&self, rows: &[Row]) -> bool {
+        let mut seen = HashSet::new();
+        let mut cells = rows
+            .iter()
+            .filter(|row| !row.is_comment())
+            .map(|row| row.cell(0));
+        self.header.is_none()
+            && self.address > 0
+            && cells.all(|cell| cell.contains(char::is_alphabetic) && seen.insert(cell))
+    }
+
     /// Returns whether a row that begins with `#` would otherwise be a host.
     pub fn has_host(&self, row: &Row) -> bool {
         let bare = |column| row.cell(column).trim_start_matches(['#', ' ']);
@@ -129,6 +141,43 @@ impl Layout {
         (0..row.cells.len()).map(bare).any(is_host)
             || may_be_name && address::parse(bare(self.address)).is_ok()
     }
+}
+
+/// Returns whether runs of tabs align the columns, as in a typed list. In a spreadsheet's export they
+/// stand for empty cells, and all rows have the same length.
+pub fn is_aligned(rows: &[Row]) -> bool {
+    let varies = |measure: fn(&Row) -> Option<usize>| {
+        let rows = rows
+            .iter()
+            .filter(|row| !row.is_comment() && row.filled().count() > 1);
+        let mut values = rows.filter_map(measure);
+        values
+            .next()
+            .is_some_and(|first| values.any(|other| other != first))
+    };
+    let addresses_line_up = || {
+        varies(|row| row.cells.iter().position(|cell| is_ip(cell)))
+            && !varies(|row| row.filled().position(is_ip))
+    };
+    varies(|row| Some(row.cells.len()))
+        && (!varies(|row| Some(row.filled().count())) || addresses_line_up())
+}
+
+/// Returns whether these rows are a table with headings, and no list of hosts with remarks.
+pub fn is_headed_table(rows: &[Row], delimiter: u8) -> bool {
+    let rows = || rows.iter().filter(|row| !row.is_comment());
+    let split = || rows().filter(|row| row.filled().count() > 1);
+    let Some(first) = split().next().map(|row| row.cell(0)) else {
+        return false;
+    };
+    let is_known = NAMES.contains(&&*key(first));
+    let has_headings = if delimiter == b'\t' {
+        // As a list, a first column of single words is read correctly.
+        is_known && split().any(|row| row.cell(0).contains(' '))
+    } else {
+        is_known || !first.contains([' ', '.', ':'])
+    };
+    has_headings && 2 * split().count() > rows().count()
 }
 
 /// Splits the rows before each further row of headings: sheets and exports are often joined, and their columns may differ.
