@@ -202,7 +202,8 @@ fn append_times(rows: &mut [[String; 5]], targets: &[TargetSummary]) {
 /// Returns the columns below [`TIMES_HEAD`]; `None` for a host that does not reply.
 pub fn times(target: &TargetSummary) -> Option<String> {
     target.rtt_seconds.or(target.loss)?;
-    let [rtt, jitter] = [target.rtt_seconds, target.jitter_seconds].map(words::millis);
+    let rtt = words::millis(target.rtt_seconds);
+    let jitter = words::jitter(target.jitter_seconds, target.rtt_seconds);
     Some(format!(
         " {rtt:>7} {jitter:>7} {:>5}",
         words::loss(target.loss)

@@ -17,6 +17,26 @@ pub fn millis(seconds: Option<f64>) -> String {
     }
 }
 
+/// Formats a jitter like [`millis`]. It comes from times with about four digits, so a longer round
+/// trip leaves it fewer decimals.
+pub fn jitter(seconds: Option<f64>, rtt: Option<f64>) -> String {
+    let Some(seconds) = seconds else {
+        return millis(None);
+    };
+    let longest = seconds.max(rtt.unwrap_or(0.0));
+    let decimals = [0.01, 0.1, 1.0]
+        .iter()
+        .filter(|&&limit| longest < limit)
+        .count();
+    format!("{:.decimals$}", seconds * 1e3)
+}
+
+/// Says how many replies came after the timeout.
+pub fn overdue(count: u32) -> String {
+    let noun = if count == 1 { "reply" } else { "replies" };
+    format!("{} {noun} came after the timeout", text::number(count))
+}
+
 /// Formats a loss from 0 to 1. Only no loss is `0%`, and only total loss is `100%`.
 pub fn loss(fraction: Option<f64>) -> String {
     match fraction.map(|fraction| fraction * 100.0) {
@@ -26,4 +46,10 @@ pub fn loss(fraction: Option<f64>) -> String {
         Some(100.0..) => "100%".to_owned(),
         Some(percent) => format!("{:.1}%", percent.min(99.9)),
     }
+}
+
+#[test]
+fn jitter_has_only_known_digits() {
+    let shown = [0.005, 0.021, 0.6, 2.0].map(|rtt| jitter(Some(0.001_234), Some(rtt)));
+    assert_eq!(shown, ["1.234", "1.23", "1.2", "1"]);
 }

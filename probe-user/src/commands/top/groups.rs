@@ -81,7 +81,7 @@ pub fn draw(frame: &mut Frame<'_>, area: Rect, view: &TopView, answer: &TopAnswe
     let mut columns = counts(groups);
     if let Some(delays) = &answer.delays {
         let mut times = Vec::from(times(groups, delays));
-        if view.mode == TopMode::Pings {
+        if view.mode != TopMode::Fleet {
             // A group's loss omits outages, and would contradict the loss of its hosts.
             times.pop();
         }
@@ -186,8 +186,8 @@ fn times(groups: &[GroupSummary], delays: &DelayReport) -> [Column; 3] {
         }
     };
     [
-        column(" median", |figures| millis(figures.rtt_median_seconds)),
-        column(" p99 ms", |figures| millis(figures.rtt_p99_seconds)),
+        column(" median host", |figures| millis(figures.rtt_median_seconds)),
+        column(" p99 host", |figures| millis(figures.rtt_p99_seconds)),
         column("loss", |figures| loss(figures.loss)),
     ]
 }

@@ -11,10 +11,11 @@ use ratatui::{
 
 use super::{
     answer::{TopAnswer, TopOrder},
+    chart::{DrawnPing, marks, sign},
     view::{TopList, TopMode, TopView},
     widgets::{
-        AGE, BARS, MISSED, NAME, SPACING, STATE, draw_list, fitted, is_well, novelty, rest, rule,
-        short, target_state, widest,
+        AGE, BARS, NAME, SPACING, STATE, draw_list, fitted, is_well, novelty, rest, rule, short,
+        target_state, widest,
     },
 };
 use crate::commands::targets::{TIMES_HEAD, times, why, why_with_paging};
@@ -39,7 +40,7 @@ pub fn draw(frame: &mut Frame<'_>, area: Rect, view: &TopView, answer: &TopAnswe
         return;
     }
     let names = targets.iter().map(|target| &*target.id.target);
-    let (widths, rows): (_, Vec<_>) = if view.mode == TopMode::Pings {
+    let (widths, rows): (_, Vec<_>) = if view.mode != TopMode::Fleet {
         let room = rest(area, &[STATE, TIMES + MIN_SPARKLINE]);
         let name = widest(names, usize::from(room).max(NAME / 2));
         let rest = rest(area, &[STATE, name]);
@@ -139,7 +140,8 @@ fn reason_and_times(target: &TargetSummary, width: u16) -> Vec<Line<'static>> {
 fn measurements(target: &TargetSummary, prefix: String, width: u16) -> Option<Line<'static>> {
     let (prefix, times) = (Span::from(prefix), Span::from(times(target)?));
     let room = usize::from(width).saturating_sub(prefix.width() + times.width());
-    let pings = &target.sparkline[target.sparkline.len().saturating_sub(room)..];
+    let pings = marks(&target.sparkline, &target.ping_results);
+    let pings = &pings[pings.len().saturating_sub(room)..];
     let gap = Span::from(" ".repeat(room - pings.len()));
     let times = if target.loss > Some(0.0) {
         times.yellow()
@@ -157,15 +159,13 @@ fn measurements(target: &TargetSummary, prefix: String, width: u16) -> Option<Li
 
 /// Returns a bar for each ping. The scale runs from the shortest time to at least twice that, so
 /// that a steady host looks flat.
-fn sparkline(pings: &[Option<f64>]) -> impl Iterator<Item = Span<'static>> {
+fn sparkline(pings: &[DrawnPing]) -> impl Iterator<Item = Span<'static>> {
     let replies = || pings.iter().flatten().copied();
     let low = replies().fold(f64::INFINITY, f64::min);
     let range = replies().fold(2.0 * low, f64::max) - low;
     pings.iter().map(move |ping| {
         let level = ping.map(|rtt| ((rtt - low) / range * BARS.len() as f64) as usize);
-        level.map_or(MISSED.red(), |level| {
-            BARS[level.min(BARS.len() - 1)].green()
-        })
+        level.map_or_else(sign, |level| BARS[level.min(BARS.len() - 1)].green())
     })
 }
 

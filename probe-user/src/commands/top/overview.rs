@@ -15,7 +15,7 @@ use ratatui::{
 
 use super::{
     answer::TopAnswer,
-    chart::draw_rtts,
+    chart::{draw_rtts, marks},
     groups, hosts,
     view::{GROUPS, TopList, TopMode, TopView},
     widgets::{
@@ -60,8 +60,8 @@ pub fn draw(frame: &mut Frame<'_>, area: Rect, view: &TopView, answer: &TopAnswe
     draw_map(frame, map, &states, view.mode);
     let usual = (f32::from(lists.height) * 0.6).round() as u16;
     let height = match view.mode {
-        TopMode::Pings if list + MIN_CHART <= lists.height => list.max(2),
-        TopMode::Pings => lists.height,
+        TopMode::Pings | TopMode::List if list + MIN_CHART <= lists.height => list.max(2),
+        TopMode::Pings | TopMode::List => lists.height,
         TopMode::Fleet if answer.query.is_for_trouble() => usual,
         TopMode::Fleet => list.min(lists.height.saturating_sub(MIN_EVENTS)).max(usual),
     };
@@ -72,7 +72,12 @@ pub fn draw(frame: &mut Frame<'_>, area: Rect, view: &TopView, answer: &TopAnswe
         let cursor = (view.list == TopList::Events).then_some(view.events.line);
         draw_events(frame, below, answer, cursor);
     } else if let Some(marked) = answer.targets.targets.get(view.targets.line) {
-        draw_rtts(frame, below, &marked.id.target, &marked.sparkline);
+        draw_rtts(
+            frame,
+            below,
+            &marked.id.target,
+            &marks(&marked.sparkline, &marked.ping_results),
+        );
     }
 }
 
@@ -94,14 +99,14 @@ fn draw_map(frame: &mut Frame<'_>, area: Rect, states: &[u8], mode: TopMode) {
         some.iter().max_by_key(|&&host| {
             // In a sparse network, unused addresses would hide every living host.
             (
-                mode == TopMode::Pings && states::state(host).is_up(),
+                mode != TopMode::Fleet && states::state(host).is_up(),
                 badness(host),
             )
         })
     });
     let signs: Vec<_> = worst
         .map(|&host| match (states::novelty(host), states::state(host)) {
-            (_, state) if mode == TopMode::Pings && !state.is_up() => "·".dim(),
+            (_, state) if mode != TopMode::Fleet && !state.is_up() => "·".dim(),
             (Novelty::Unannounced, state) => Span::styled("!", style(state).bold().reversed()),
             (Novelty::Usual, state) => Span::styled(sign(state), style(state)),
             (Novelty::Old, state) => Span::styled("x", style(state).dim()),
@@ -111,7 +116,7 @@ fn draw_map(frame: &mut Frame<'_>, area: Rect, states: &[u8], mode: TopMode) {
     let lines: Vec<_> = lines.map(|line| Line::from(line.to_vec())).collect();
     let title = match hosts {
         1 => format!("{} hosts", states.len()),
-        _ if mode == TopMode::Pings => format!("{} hosts, {hosts} for each sign", states.len()),
+        _ if mode != TopMode::Fleet => format!("{} hosts, {hosts} for each sign", states.len()),
         _ => format!("{} hosts, the worst of each {hosts}", states.len()),
     };
     frame.render_widget(Paragraph::new(lines).block(rule(&title, false)), area);

@@ -1,9 +1,12 @@
 //! Adapts the monitor's answers to `heartprobe run HOST...`, whose user thinks of `ping`.
 
 use heartprobe_live::ranking::sort_by_rank;
-use heartprobe_web::api::targets::TargetSummary;
+use heartprobe_web::api::targets::{PingMark, TargetSummary};
 
-use super::answer::{TopAnswer, TopOrder};
+use super::{
+    answer::{TopAnswer, TopOrder},
+    chart::marks,
+};
 
 /// The end of a cause that names a key of the configuration, and the text that replaces it.
 const OVERDUE: &str = "its replies come after timeout";
@@ -39,7 +42,10 @@ pub fn adapt(answer: &mut TopAnswer) {
 /// Returns the loss that the sparkline shows, for a host whose row has times.
 fn loss_with_outages(target: &TargetSummary) -> Option<f64> {
     target.rtt_seconds.or(target.loss)?;
-    let pings = &target.sparkline;
-    let lost = pings.iter().filter(|rtt| rtt.is_none()).count();
+    let pings = marks(&target.sparkline, &target.ping_results);
+    let lost = pings
+        .iter()
+        .filter(|ping| ping.is_err_and(|mark| mark != PingMark::Overdue))
+        .count();
     (!pings.is_empty()).then(|| lost as f64 / pings.len() as f64)
 }

@@ -34,7 +34,8 @@ const HELP: &str = "
 
  rtt is the last round-trip time. jitter is the mean difference between
  consecutive ones, also in ms. loss covers the recent pings; ░ is a lost one.
- A group's median and p99 are over the rtt of its hosts.
+ · could not be sent, and ^ was answered after the timeout.
+ A group's median host and p99 host rank its hosts by their last rtt, in ms.
  On the map, ! is down and not announced yet; x has been down for over an hour.
  The cursor follows its host, except in the first line of a list.";
 
@@ -144,7 +145,7 @@ fn keys(view: &TopView) -> Line<'_> {
     }
     let keys = if view.query.opened.is_some() || view.has_help {
         " Esc back  f hold  ? help  q quit"
-    } else if view.mode == TopMode::Pings {
+    } else if view.mode != TopMode::Fleet {
         " ↑↓ choose  Enter open  / search  s sort  f hold  ? help  q quit with summary"
     } else {
         " Enter open  / search  a all  s sort  Tab next list  f hold  ? help  q quit"

@@ -1,6 +1,6 @@
 //! Draws all that is known of a host.
 
-use heartprobe_web::api::{target::TargetDetail, targets::TargetSummary};
+use heartprobe_web::api::target::TargetDetail;
 use ratatui::{
     Frame,
     layout::{Constraint, Layout, Rect},
@@ -11,7 +11,7 @@ use ratatui::{
 
 use super::{
     answer::TopAnswer,
-    chart::{draw_rtts, milliseconds},
+    chart::{draw_rtts, marks, milliseconds},
     overview::draw_events,
     widgets::{fitted, short, state, target_state},
 };
@@ -35,7 +35,7 @@ pub fn draw(frame: &mut Frame<'_>, area: Rect, answer: &TopAnswer, detail: &Targ
     ])];
     let paging = target.paging.as_ref().map(paging_sentence);
     lines.extend(paging.map(|sentence| Line::from(format!(" {sentence}"))));
-    lines.extend(facts(target).into_iter().map(|(name, value)| {
+    lines.extend(facts(detail).into_iter().map(|(name, value)| {
         Line::from(vec![Span::from(format!(" {name:<12}")).dim(), value.into()])
     }));
     lines.extend(target.services.iter().map(|service| {
@@ -57,12 +57,14 @@ pub fn draw(frame: &mut Frame<'_>, area: Rect, answer: &TopAnswer, detail: &Targ
     ])
     .areas(area);
     frame.render_widget(Paragraph::new(lines), facts);
-    draw_rtts(frame, chart, "round-trip times", &detail.recent_rtt_seconds);
+    let pings = marks(&detail.recent_rtt_seconds, &target.ping_results);
+    draw_rtts(frame, chart, "round-trip times", &pings);
     draw_events(frame, events, answer, None);
 }
 
 /// Returns what is known, without what does not apply.
-fn facts(target: &TargetSummary) -> Vec<(&'static str, String)> {
+fn facts(detail: &TargetDetail) -> Vec<(&'static str, String)> {
+    let target = &detail.summary;
     let labels = target
         .labels
         .iter()
@@ -96,13 +98,25 @@ fn facts(target: &TargetSummary) -> Vec<(&'static str, String)> {
     ];
     let load = load.into_iter().flatten();
     let load = load.collect::<Vec<_>>().join(", ");
+    let jitter = target
+        .jitter_seconds
+        .map(|jitter| words::jitter(Some(jitter), target.rtt_seconds) + " ms");
+    let overdue = detail.overdue_replies.zip(detail.overdue_rtt_seconds);
+    let overdue = overdue.map(|(count, last)| {
+        format!(
+            "{}, the last after {:.0} ms",
+            words::overdue(count),
+            last * 1e3
+        )
+    });
     let facts = [
         ("since", Some(target.verdict.since.clone())),
         ("address", target.address.clone()),
         ("labels", Some(labels)),
         ("pings", pings),
         ("round trip", Some(rtt)),
-        ("jitter", target.jitter_seconds.map(milliseconds)),
+        ("too slow", overdue),
+        ("jitter", jitter),
         ("loss", target.loss.map(|loss| words::loss(Some(loss)))),
         ("worst path", path),
         ("load", Some(load)),

@@ -371,6 +371,21 @@ fn one_liner_shows_and_sorts_by_the_loss_of_the_sparkline() {
 }
 
 #[test]
+fn one_liner_counts_unsent_pings_as_lost_and_overdue_ones_as_answered() {
+    let mut view = timed_view(TopMode::Pings);
+    let mut answer = view.answer.take().unwrap();
+    let host = &mut answer.targets.targets[0];
+    host.sparkline = vec![Some(0.001), None, Some(0.001)];
+    let results = json!(["answered", "unsent", "unsent", "overdue", "answered"]);
+    host.ping_results = serde_json::from_value(results).unwrap();
+    view.update(Ok(answer));
+    let seen = screen(&view, 80, 24, NOW);
+    for part in ["▁··^▁", "█··^█", "40.0%", "· unsent"] {
+        assert!(seen.contains(part), "{seen}");
+    }
+}
+
+#[test]
 fn times_that_are_cut_have_no_heading() {
     assert!(!screen(&timed_view(TopMode::Pings), 36, 12, NOW).contains("jitter"));
 }

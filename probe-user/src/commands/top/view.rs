@@ -41,6 +41,8 @@ pub enum TopMode {
     /// The hosts of `heartprobe run HOST...`: the living first. Nobody is paged for them, and a
     /// network's unused addresses are not failures.
     Pings,
+    /// The same for `--file`, but the silent hosts first: each listed host is expected to reply.
+    List,
 }
 
 /// The state of the view.
@@ -142,8 +144,9 @@ impl TopView {
 
     pub fn in_mode(mut self, mode: TopMode) -> Self {
         self.mode = mode;
+        self.query.all = mode != TopMode::Fleet;
         if mode == TopMode::Pings {
-            (self.query.all, self.query.order) = (true, TopOrder::Answered);
+            self.query.order = TopOrder::Answered;
         }
         self
     }
@@ -179,7 +182,7 @@ impl TopView {
         if self.is_held && last == Some(&answer.query) {
             return;
         }
-        if self.mode == TopMode::Pings {
+        if self.mode != TopMode::Fleet {
             pings::adapt(&mut answer);
         }
         sort_by_rank(&mut answer.summary.groups, |group| -in_trouble(group));
@@ -225,7 +228,7 @@ impl TopView {
             KeyCode::Char('a') => self.query.all ^= true,
             KeyCode::Char('f') => self.is_held ^= true,
             KeyCode::Char('s') => self.query.order = self.next_order(),
-            KeyCode::Tab | KeyCode::BackTab if self.mode == TopMode::Pings => {}
+            KeyCode::Tab | KeyCode::BackTab if self.mode != TopMode::Fleet => {}
             KeyCode::Tab => self.list = self.list.next(),
             KeyCode::BackTab => self.list = self.list.next().next(),
             KeyCode::Up | KeyCode::Char('k') => self.move_cursor(-1),
@@ -248,7 +251,7 @@ impl TopView {
             .as_ref()
             .is_some_and(|answer| answer.delays.is_some());
         match self.query.order {
-            Worst if self.mode == TopMode::Pings => Answered,
+            Worst if self.mode != TopMode::Fleet => Answered,
             Worst => Newest,
             Newest => Configured,
             Configured if !has_delays => Worst,
