@@ -4,11 +4,12 @@ mod embedded;
 mod given_flags;
 mod hosts;
 mod list;
+mod overlaps;
 #[cfg(test)]
 mod picture;
-mod sampler;
 mod storage;
 mod summary;
+mod tally;
 mod terminal;
 
 use std::{
@@ -48,6 +49,7 @@ use heartprobe_web::{self as web, ExternalLink, Web};
 use jiff::tz::TimeZone;
 use sd_notify::NotifyState;
 use tokio::{
+    net::TcpListener,
     signal::unix::{SignalKind, signal},
     sync::{mpsc, oneshot},
     task::JoinSet,
@@ -62,7 +64,7 @@ use crate::features::{self, FeatureFlags};
 
 const DEFAULT_LISTEN: &str = "127.0.0.1:9862";
 
-/// Probe the given hosts or the configured fleet, and serve the page and metrics
+/// Probe the given hosts or the configured fleet, and serve the web UI and Prometheus metrics
 ///
 /// With HOST or --file, a terminal shows each host's round-trip time, jitter and loss, and a summary
 /// after q or Ctrl-C. Otherwise, or with --log.level or --log.format, changes are logged.
@@ -74,7 +76,7 @@ const DEFAULT_LISTEN: &str = "127.0.0.1:9862";
 #[command(after_help = "Examples:
   heartprobe run 192.0.2.0/28 db-1.example.org https://www.example.org/
   heartprobe run -i 200ms --tcp db-1.example.org:5432
-  heartprobe run --file hosts.txt
+  heartprobe run -c 5 --file hosts.txt
   heartprobe run
   heartprobe run --config.file ./heartprobe.yml --web.listen-address 0.0.0.0:9862")]
 pub struct RunArgs {
@@ -93,7 +95,7 @@ pub struct RunArgs {
     )]
     config: PathBuf,
 
-    /// Address for metrics and status page
+    /// Address for the web UI and Prometheus metrics
     #[arg(
         long = "web.listen-address",
         value_name = "ADDRESS:PORT",
@@ -101,7 +103,7 @@ pub struct RunArgs {
     )]
     listen: String,
 
-    /// The address at which people reach the web page, for the links in alerts [default: the listen
+    /// The address at which people reach the web UI, for the links in alerts [default: the listen
     /// address, with this host's name in place of a wildcard]
     #[arg(long = "web.external-url", value_name = "URL", value_parser = parse_external_url)]
     external_url: Option<String>,
@@ -115,7 +117,7 @@ pub struct RunArgs {
     #[arg(long = "web.enable-lifecycle")]
     allows_changes: bool,
 
-    /// A link on the web page, with {group} and {target} for the host, see docs/operating.md; can be repeated
+    /// A link on the web UI, with {group} and {target} for the host, see docs/operating.md; can be repeated
     #[arg(long = "web.external-links", value_name = "NAME=URL")]
     links: Vec<ExternalLink>,
 
@@ -155,22 +157,21 @@ impl RunArgs {
             self.hosts.refuse_flags()?;
             return self.run_with(None);
         }
+        let wants_log = self.given.has_prefix::<Self>("log.");
         // The screen is a client of the API, and has no password or certificate.
         let has_screen = self.web_config.is_none()
-            && !self.given.has_prefix::<Self>("log.")
+            && !wants_log
             && terminal::is_available(self.hosts.reads_stdin());
-        if has_screen {
+        let has_count = self.hosts.count.is_some();
+        if has_screen && io::stderr().is_terminal() || has_count && !wants_log {
             terminal::hold_log();
         }
         let _folder = self.write_config(has_screen)?;
-        if !has_screen {
-            return self.run_with(None);
+        if has_screen || has_count {
+            runtime()?.block_on(terminal::run(self, has_screen))
+        } else {
+            self.run_with(None)
         }
-        let listen = self.listen.clone();
-        let is_default = listen == DEFAULT_LISTEN;
-        let run = |embedding| self.run_with(Some(embedding));
-        runtime()?.block_on(terminal::show(&listen, is_default, run))?;
-        Ok(ExitCode::SUCCESS)
     }
 
     /// Returns whether the verdicts may be scraped or stored. A terminal must not change those.
@@ -221,22 +222,23 @@ impl RunArgs {
         let access =
             heartprobe_http::server_config::follow(self.web_config.clone(), self.allows_changes)?;
         let listener = match listener {
-            Some(listener) => listener.try_into()?,
-            None => heartprobe_http::bind::bind(&self.listen).await?,
+            Some(listener) => listener.map(TcpListener::from_std).transpose()?,
+            None => Some(heartprobe_http::bind::bind(&self.listen).await?),
         };
+        let address = listener.as_ref().map(TcpListener::local_addr).transpose()?;
         let (starting, started) = oneshot::channel::<()>();
-        let started = web::serve_start(&listener, access.clone(), async { drop(started.await) })?;
-        tokio::spawn(started);
+        if let Some(listener) = &listener {
+            let started = async { drop(started.await) };
+            tokio::spawn(web::serve_start(listener, access.clone(), started)?);
+        }
         let storage = StorageFolder::lock(self.storage.as_deref()).await?;
         let mut daemon = tokio::select! {
             daemon = self.start(config, features, &storage.path) => daemon?,
             _ = stop.recv() => return Ok(ExitCode::SUCCESS),
         };
         let scheme = access.borrow().scheme();
-        let url = self
-            .external_url
-            .clone()
-            .unwrap_or(own_url(scheme, listener.local_addr()?));
+        let own = address.map(|address| own_url(scheme, address));
+        let url = self.external_url.clone().or(own).unwrap_or_default();
         if prints_url {
             stdout::line(format_args!("The page is at {url}/ (Ctrl-C stops)"))?;
         }
@@ -245,7 +247,9 @@ impl RunArgs {
         daemon.track_incidents(&storage.path, locale).await?;
         let routes = daemon.start_features(&storage.path)?;
         drop(starting);
-        tracing::info!("metrics on {scheme}://{}/metrics", listener.local_addr()?);
+        if let Some(address) = address {
+            tracing::info!("metrics on {scheme}://{address}/metrics");
+        }
         let exporter = Arc::new(daemon.exporter());
         let live = exporter.live.clone();
         let saver = StateSaver {
@@ -275,9 +279,13 @@ impl RunArgs {
             routes,
             access,
         };
-        let server = tokio::spawn(web::serve(listener, web, async {
-            let _ = ended.await;
-        }));
+        let ended = async { drop(ended.await) };
+        let server = tokio::spawn(async {
+            match listener {
+                Some(listener) => web::serve(listener, web, ended).await,
+                None => ended.await,
+            }
+        });
         notify(&[NotifyState::Ready]);
         let follow = daemon.follow(&mut reloads, Some(&mut hangup));
         let followed = tokio::select! {

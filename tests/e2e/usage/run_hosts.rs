@@ -140,6 +140,8 @@ fn errors_name_the_argument() {
             "do not apply to a configuration",
         ),
         ("-6 127.0.0.1", "remove the host, or omit -6"),
+        ("-c 0 127.0.0.1", "--count"),
+        ("-c 3", "<HOST>"),
         ("-i 1ms 127.0.0.1", "10ms to 1h"),
         ("http://a:secret@127.0.0.1/", "heartprobe: \"127.0.0.1/\": "),
         ("./hosts", "looks like a file"),
@@ -305,4 +307,68 @@ fn distant_host_gets_advice_and_each_summary_covers_its_own_run() {
         .parse()
         .unwrap();
     assert!(sent >= 3 && sent + 2 < host.pings() - before, "{summary}");
+}
+
+/// Waits for the end of a run, and returns its exit code and its summary.
+fn finish(mut run: Process) -> (Option<i32>, String) {
+    (run.exit(WITHIN).code(), run.stdout())
+}
+
+#[test]
+fn count_names_the_hosts_of_a_list_and_needs_no_port() {
+    require_root!();
+    let (net, files) = (Net::new(), folder());
+    let _taken = Server::start(&net.monitor, "127.0.0.1:9862", None);
+    let list = "Name,IP Address\nshop-1,198.19.0.1/24\nshop-2,198.18.64.1/24\nlan,198.18.64.0/30\n";
+    fs::write(files.path().join("list"), list).unwrap();
+    let mut command = heartprobe();
+    command
+        .current_dir(&files)
+        .args(["run", "-c", "2", "-f", "list"]);
+    let (code, summary) = finish(Process::start(&net.monitor, &mut command));
+    assert_eq!(code, Some(1), "{summary}");
+    assert_eq!(summary_row(&summary, "shop-1")[..3], ["2", "2", "0%"]);
+    let parts = ["shop-2: 2 sent, 0 received", "shop-1", "1 of 3 hosts"];
+    assert!(
+        parts
+            .map(|part| summary.find(part).expect(&summary))
+            .is_sorted(),
+        "{summary}"
+    );
+}
+
+#[test]
+fn overdue_replies_are_received_and_unsent_pings_are_lost() {
+    const HOST: &str = "198.19.0.1";
+    require_root!();
+    let (net, files) = (Net::new(), folder());
+    fs::write(files.path().join("key"), "07".repeat(16)).unwrap();
+    let host = Host::with_key(&net.fleet, HOST, Key::from_bytes([7; 16]));
+    host.now(slow(Duration::from_millis(1_500)));
+    let mut command = heartprobe();
+    command
+        .current_dir(&files)
+        .args(["run", "-c", "10", "--key", "key", HOST]);
+    let run = Process::start(&net.monitor, &mut command);
+    assert!(eventually(WITHIN, || host.pings() >= 4));
+    // Replies still arrive without a route to their source.
+    for interface in ["all", WIRE] {
+        net.monitor
+            .sysctl(&format!("net/ipv4/conf/{interface}/rp_filter"), "0");
+    }
+    net.monitor.ip(&format!("route add unreachable {HOST}/32"));
+    let (code, summary) = finish(run);
+    let (row, left) = (summary_row(&summary, HOST), host.pings());
+    assert_eq!(
+        (code, row[0], row[1]),
+        (Some(0), "10", &*left.to_string()),
+        "{summary}"
+    );
+    assert!(row[3].parse::<f64>().unwrap() >= 1_500.0, "{summary}");
+    for note in [
+        format!(": {left} replies came after"),
+        format!(": {} ping", 10 - left),
+    ] {
+        assert!(summary.contains(&note), "{summary}");
+    }
 }

@@ -4,7 +4,7 @@ use heartprobe_fleet::shares::TargetShare;
 use heartprobe_os::memory;
 
 /// The maximum number of targets per monitor.
-pub(super) const MOST_TARGETS: usize = 1 << 20;
+pub const MOST_TARGETS: usize = 1 << 20;
 /// The maximum number of services per monitor, summed over all targets.
 const MOST_SERVICES: usize = 1 << 20;
 

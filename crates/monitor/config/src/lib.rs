@@ -53,6 +53,7 @@ use heartprobe_yaml::{
 use probe_common::siphash::Key;
 
 pub use self::{
+    budget::MOST_TARGETS,
     cluster::ClusterConfig,
     listed::{ReadList, add_listed},
     listing::Listing,

@@ -19,7 +19,8 @@ use crate::features;
 /// What a command that runs the monitor inside its own process provides.
 pub struct Embedding {
     /// The web server's non-blocking socket, which can belong to another network namespace.
-    pub listener: TcpListener,
+    /// Without one, nothing is served.
+    pub listener: Option<TcpListener>,
     /// Replaces SIGTERM and SIGINT: the monitor stops when this channel closes.
     pub stop: mpsc::Receiver<()>,
     pub features: Features,
@@ -33,9 +34,10 @@ pub struct MonitorThread {
 
 impl MonitorThread {
     pub fn start(
-        listener: TcpListener,
+        listener: impl Into<Option<TcpListener>>,
         run: impl FnOnce(Embedding) -> anyhow::Result<ExitCode> + Send + 'static,
     ) -> io::Result<Self> {
+        let listener = listener.into();
         let (stop, stopped) = mpsc::channel(1);
         let (on_start, started) = mpsc::channel(1);
         let thread = thread::Builder::new()

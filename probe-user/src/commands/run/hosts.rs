@@ -1,7 +1,7 @@
 //! `heartprobe run HOST...`: turns the arguments into a configuration file.
 
 use std::{
-    collections::HashSet,
+    collections::{HashMap, HashSet},
     io,
     path::{self, Path, PathBuf},
     time::Duration,
@@ -11,6 +11,7 @@ use anyhow::{Context as _, anyhow, bail, ensure};
 use heartprobe_config::Errors;
 use heartprobe_fleet::Class;
 use heartprobe_http::redact;
+use heartprobe_import::ListedHost;
 use heartprobe_net::udp::{ICMP_NEEDS, Socket, SocketOptions};
 use heartprobe_values::{
     address::{self, AddressKind},
@@ -21,7 +22,7 @@ use heartprobe_values::{
 use heartprobe_yaml::problem::Problems;
 use serde_json::{Value, json};
 
-use super::list;
+use super::{list, overlaps};
 use crate::{
     commands::{probe_flags::ProbeFlags, words::counted},
     features,
@@ -51,9 +52,13 @@ pub struct HostArgs {
     file: Option<PathBuf>,
 
     /// Time between two pings to a HOST, 10ms to 1h; it is also the timeout, up to 4s [default: 5s,
-    /// or 1s for up to 16 hosts on a terminal; the timeout is then 1s]
+    /// or 1s for up to 16 hosts on a terminal or with -c; the timeout is then 1s]
     #[arg(short, long, value_name = "DURATION", conflicts_with = "config", value_parser = parse_interval)]
     interval: Option<Duration>,
+
+    /// End after N pings to each HOST, print the summary, and exit with 1 if a host never replied
+    #[arg(short, long, value_name = "N", conflicts_with = "config", value_parser = clap::value_parser!(u32).range(1..))]
+    pub count: Option<u32>,
 
     #[command(flatten)]
     flags: ProbeFlags,
@@ -68,13 +73,38 @@ pub struct HostArgs {
 struct Groups<'a> {
     hosts: Vec<&'a str>,
     urls: Vec<&'a str>,
+    /// The names that a list gives, by address.
+    names: HashMap<String, String>,
     /// The number of targets, with every address of a network.
     size: u128,
+}
+
+impl Groups<'_> {
+    /// Returns a host as an item of `targets`.
+    fn item(&self, host: &str) -> Value {
+        match self.names.get(host) {
+            Some(name) => json!({"name": name, "address": host}),
+            None => json!(host),
+        }
+    }
+}
+
+/// Returns the addresses of a list, and the names of those that have one.
+fn split_names(listed: Vec<ListedHost>) -> (Vec<String>, HashMap<String, String>) {
+    let addresses = listed.iter().map(|host| host.address.clone()).collect();
+    let names = listed
+        .into_iter()
+        .filter_map(|host| Some((host.address, host.name?)));
+    (addresses, names.collect())
 }
 
 impl HostArgs {
     pub fn is_empty(&self) -> bool {
         self.hosts.is_empty() && self.file.is_none()
+    }
+
+    pub const fn is_list(&self) -> bool {
+        self.file.is_some()
     }
 
     pub fn reads_stdin(&self) -> bool {
@@ -83,10 +113,14 @@ impl HostArgs {
 
     /// Refuses flags that a run with a configuration file would ignore.
     pub fn refuse_flags(&self) -> Result<(), Errors> {
-        if self.flags == ProbeFlags::default() && self.interval.is_none() && self.key.is_none() {
+        if self.flags == ProbeFlags::default()
+            && self.interval.is_none()
+            && self.key.is_none()
+            && self.count.is_none()
+        {
             return Ok(());
         }
-        let error = "heartprobe: -i, -4, -6, --tcp, --http and --key do not apply to a configuration \
+        let error = "heartprobe: -c, -i, -4, -6, --tcp, --http and --key do not apply to a configuration \
                      file; remove them, or give <HOST>... or --file <FILE> in its place";
         Err(Errors(vec![error.to_owned()]))
     }
@@ -102,7 +136,11 @@ impl HostArgs {
             .map(list::read)
             .transpose()?
             .unwrap_or_default();
-        let groups = self.groups(&listed)?;
+        let (listed, names) = split_names(overlaps::resolve(&self.hosts, listed)?);
+        let groups = Groups {
+            names,
+            ..self.groups(&listed)?
+        };
         let text = self.render(&groups, is_interactive)?;
         if self.probe() == "icmp"
             && !groups.hosts.is_empty()
@@ -115,6 +153,7 @@ impl HostArgs {
         if let Some(short) = self
             .interval
             .filter(|&interval| interval < Class::default().timeout)
+            && (self.count.is_none() || self.flags.is_connection() || !groups.urls.is_empty())
         {
             let short = duration::show(short);
             tracing::warn!(
@@ -195,7 +234,8 @@ impl HostArgs {
 
     fn defaults(&self, size: u128, is_interactive: bool) -> Value {
         let usual = Class::default();
-        let fast = (is_interactive && size <= MAX_FAST_HOSTS).then_some(Duration::from_secs(1));
+        let is_awaited = is_interactive || self.count.is_some();
+        let fast = (is_awaited && size <= MAX_FAST_HOSTS).then_some(Duration::from_secs(1));
         let interval = self.interval.or(fast).unwrap_or(usual.interval);
         let timeout = self.interval.unwrap_or(usual.timeout).min(MAX_TIMEOUT);
         let family = match self.flags.family() {
@@ -208,6 +248,7 @@ impl HostArgs {
             "timeout": duration::show(timeout),
             "late_after": duration::show(usual.late_after.min(interval)),
             "address_family": family,
+            "retries": self.count.is_none(),
         })
     }
 
@@ -223,6 +264,8 @@ impl HostArgs {
             format!("defaults: {}", self.defaults(groups.size, is_interactive)),
             None,
         ));
+        // A host gets exactly the pings that are counted.
+        lines.push((format!("trace: {}", self.count.is_none()), None));
         lines.push(("groups:".to_owned(), None));
         for (name, probe, hosts) in [
             ("hosts", self.probe(), &groups.hosts),
@@ -238,7 +281,7 @@ impl HostArgs {
                 lines.extend(
                     hosts
                         .iter()
-                        .map(|&host| (format!("  - {}", json!(host)), Some(host))),
+                        .map(|&host| (format!("  - {}", groups.item(host)), Some(host))),
                 );
             }
         }

@@ -1,16 +1,23 @@
 //! `heartprobe run --file`.
 
 use std::{
-    io::{self, Read as _},
+    collections::HashSet,
+    fs::File,
+    hash::{BuildHasher as _, RandomState},
+    io::{self, BufRead as _, BufReader, Read},
     path::Path,
 };
 
-use heartprobe_config::Errors;
-use heartprobe_import::HostList;
-use heartprobe_os::files;
+use heartprobe_config::{Errors, MOST_TARGETS};
+use heartprobe_import::{HostList, ListedHost};
+
+use crate::commands::words::counted;
 
 /// The limit of a configuration file.
 const MAX_BYTES: u64 = 128 << 20;
+
+/// A line for each host, and some for titles and headings.
+const MAX_LINES: usize = MOST_TARGETS + 100;
 
 /// How many skipped lines are named.
 const MAX_SKIPPED: usize = 5;
@@ -20,11 +27,18 @@ pub fn is_stdin(file: &Path) -> bool {
 }
 
 /// Returns the hosts of a list, and warns of what it skips. A list without hosts is an error.
-pub fn read(file: &Path) -> Result<Vec<String>, Errors> {
+pub fn read(file: &Path) -> Result<Vec<ListedHost>, Errors> {
     let (file, bytes) = if is_stdin(file) {
-        (Path::new("standard input"), read_stdin())
+        // `/dev/stdin` cannot be opened if it is a socket, or another user's pipe.
+        (
+            Path::new("standard input"),
+            read_bounded(io::stdin(), MAX_LINES),
+        )
     } else {
-        (file, files::read(file, MAX_BYTES))
+        (
+            file,
+            File::open(file).and_then(|file| read_bounded(file, MAX_LINES)),
+        )
     };
     let name = file.display();
     let bytes = bytes.map_err(|error| {
@@ -52,11 +66,40 @@ pub fn read(file: &Path) -> Result<Vec<String>, Errors> {
     Ok(hosts)
 }
 
-/// `/dev/stdin` cannot be opened if it is a socket, or another user's pipe.
-fn read_stdin() -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    if io::stdin().take(MAX_BYTES + 1).read_to_end(&mut bytes)? as u64 > MAX_BYTES {
-        return Err(io::ErrorKind::FileTooLarge.into());
+pub fn too_many() -> String {
+    format!(
+        "too many hosts: the limit is {}; split the list",
+        counted(MOST_TARGETS, "host")
+    )
+}
+
+/// Reads a list, and stops at too many different lines: parsing them would take gigabytes.
+fn read_bounded(source: impl Read, max_lines: usize) -> io::Result<Vec<u8>> {
+    let mut source = BufReader::new(source.take(MAX_BYTES + 1));
+    let (mut bytes, mut seen, hasher) = (Vec::new(), HashSet::new(), RandomState::new());
+    while let length @ 1.. = source.read_until(b'\n', &mut bytes)? {
+        for line in bytes[bytes.len() - length..].split(|&byte| byte == b'\r') {
+            if !line.trim_ascii_start().starts_with(b"#")
+                && seen.insert(hasher.hash_one(line))
+                && seen.len() > max_lines
+            {
+                return Err(io::Error::other(too_many()));
+            }
+        }
+    }
+    if bytes.len() as u64 > MAX_BYTES {
+        let what = format!("it is larger than {} MiB", MAX_BYTES >> 20);
+        return Err(io::Error::new(io::ErrorKind::FileTooLarge, what));
     }
     Ok(bytes)
+}
+
+#[test]
+fn reading_stops_at_too_many_hosts() {
+    assert!(read_bounded(&b"a\n# c\nb\na\n"[..], 2).is_ok());
+    let endless = Read::chain(&b"a\nb\nc\n"[..], io::repeat(b'd'));
+    assert_eq!(
+        read_bounded(endless, 2).unwrap_err().to_string(),
+        too_many()
+    );
 }

@@ -1,4 +1,4 @@
-//! The summary with which `heartprobe run HOST...` ends on a terminal.
+//! The summary with which `heartprobe run HOST...` ends on a terminal, or with `--count`.
 
 use std::{fmt, net::Ipv4Addr, time::Duration};
 
@@ -28,24 +28,61 @@ const MAX_REPEATS: usize = 3;
 /// The width at which the list of silent hosts wraps.
 const WIDTH: usize = 79;
 
+/// What became of a host's scheduled pings.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct PingCounts {
+    /// As in `fping`, this includes the unsent pings, which therefore count as lost.
+    pub sent: u32,
+    pub unsent: u32,
+    /// The replies that came after the timeout. They count as received.
+    pub overdue: u32,
+    pub times: RttStats,
+}
+
+impl PingCounts {
+    pub const fn received(&self) -> u32 {
+        self.times.count() as u32
+    }
+
+    /// Returns how many pings left, and have no reply.
+    pub const fn unanswered(&self) -> u32 {
+        self.sent - self.unsent - self.received()
+    }
+}
+
+/// What a summary is of, and who reads it.
+#[derive(Clone, Copy, Default)]
+pub struct SummaryStyle {
+    /// The hosts are from `--file`, so each is expected to reply.
+    pub is_list: bool,
+    /// A program reads it, so nothing is left out.
+    pub is_piped: bool,
+}
+
 pub struct HostResult {
     pub name: String,
-    pub sent: u32,
-    pub received: u32,
-    pub times: RttStats,
+    pub pings: PingCounts,
     pub cause: Cause,
 }
 
 impl HostResult {
+    pub const fn has_replied(&self) -> bool {
+        self.pings.received() > 0
+    }
+
     fn loss(&self) -> Option<f64> {
-        (self.sent > 0).then(|| 1.0 - f64::from(self.received) / f64::from(self.sent))
+        let (sent, received) = (self.pings.sent, self.pings.received());
+        (sent > 0).then(|| 1.0 - f64::from(received) / f64::from(sent))
     }
 
     fn row(&self) -> [String; 8] {
-        let figures = self.times.figures();
+        let figures = self.pings.times.figures();
         let [min, mean, max, deviation] =
             [0, 1, 2, 3].map(|at| words::millis(figures.map(|millis| millis[at] / 1e3)));
-        let (sent, received) = (self.sent.to_string(), self.received.to_string());
+        let (sent, received) = (
+            self.pings.sent.to_string(),
+            self.pings.received().to_string(),
+        );
         [
             self.name.clone(),
             sent,
@@ -60,48 +97,32 @@ impl HostResult {
 
     /// Orders by loss, and then by the mean round-trip time.
     fn badness(&self) -> i128 {
-        let mean = self.times.figures().map_or(0.0, |[_, mean, ..]| mean);
+        let mean = self.pings.times.figures().map_or(0.0, |[_, mean, ..]| mean);
         (((self.loss().unwrap_or(0.0) * 1e9) as i128) << 64) + (mean * 1e6) as i128
     }
 }
 
-/// Returns a row for each living host, then the silent hosts, and the totals last, where they stay
-/// in sight.
-pub fn text(hosts: Vec<HostResult>, elapsed: Duration) -> String {
+/// Returns a row for each living host, the silent hosts, and the totals last, where they stay in
+/// sight.
+pub fn text(hosts: Vec<HostResult>, elapsed: Duration, style: SummaryStyle) -> String {
     let all = counted(hosts.len(), "host");
     let (mut living, silent): (Vec<_>, Vec<_>) =
-        hosts.into_iter().partition(|host| host.times.count() > 0);
+        hosts.into_iter().partition(HostResult::has_replied);
     let replied = living.len();
-    if replied > MAX_ROWS {
+    if replied > MAX_ROWS && !style.is_piped {
         sort_by_rank(&mut living, |host| -host.badness());
         living.truncate(FEW);
     }
-    let head = [
-        "host", "sent", "received", "loss", "min ms", "avg ms", "max ms", "mdev",
-    ];
-    let mut rows = vec![head.map(str::to_owned)];
-    rows.extend(living.iter().map(HostResult::row));
+    // On a terminal, a long table would push the silent hosts out of sight.
+    let begins_with_silent = style.is_list && (style.is_piped || replied <= FEW);
     let text = fmt::from_fn(|f| {
         writeln!(f, "--- heartprobe statistics ---")?;
-        if replied > 0 {
-            write_table(f, &rows, Alignment::Right)?;
+        if begins_with_silent {
+            write_all_silent(f, &silent, style)?;
         }
-        if replied > MAX_ROWS {
-            writeln!(
-                f,
-                "and {} more, with no higher loss",
-                number((replied - FEW) as u32)
-            )?;
-        }
-        let (overdue, silent): (Vec<_>, Vec<_>) = silent
-            .iter()
-            .partition(|host| matches!(host.cause, Cause::RepliesOverdue(_)));
-        let (pinged, others): (Vec<_>, Vec<_>) = silent.into_iter().partition(|host| host.sent > 0);
-        write_silent(f, "no reply from", &pinged)?;
-        write_silent(f, "no result for", &others)?;
-        if !overdue.is_empty() {
-            write_ranges(f, "no reply in time from", &overdue)?;
-            writeln!(f, "  {OVERDUE_ADVICE}")?;
+        write_living(f, &living, replied - living.len())?;
+        if !begins_with_silent {
+            write_all_silent(f, &silent, style)?;
         }
         let elapsed = duration::rounded(elapsed.as_millis() as u64);
         writeln!(
@@ -113,31 +134,102 @@ pub fn text(hosts: Vec<HostResult>, elapsed: Duration) -> String {
     text.to_string()
 }
 
-/// Gives a few hosts a line each, unless that would only repeat one cause.
-fn write_silent(f: &mut fmt::Formatter<'_>, title: &str, hosts: &[&HostResult]) -> fmt::Result {
-    if hosts.len() > FEW {
-        return write_ranges(f, title, hosts);
+/// Writes the table, and below it what its columns do not show.
+fn write_living(f: &mut fmt::Formatter<'_>, hosts: &[HostResult], omitted: usize) -> fmt::Result {
+    if hosts.is_empty() {
+        return Ok(());
     }
-    if hosts.len() > MAX_REPEATS && hosts.iter().all(|host| host.cause == hosts[0].cause) {
-        write_ranges(f, title, hosts)?;
-        return writeln!(f, "  {}", hosts[0].cause);
-    }
-    for host in hosts {
+    let head = [
+        "host", "sent", "received", "loss", "min ms", "avg ms", "max ms", "mdev",
+    ];
+    let mut rows = vec![head.map(str::to_owned)];
+    rows.extend(hosts.iter().map(HostResult::row));
+    write_table(f, &rows, Alignment::Right)?;
+    if omitted > 0 {
         writeln!(
             f,
-            "{}: {} sent, 0 received: {}",
-            host.name, host.sent, host.cause
+            "and {} more, with no higher loss",
+            number(omitted as u32)
         )?;
+    }
+    for HostResult { name, pings, .. } in hosts {
+        if pings.unsent > 0 {
+            writeln!(
+                f,
+                "{name}: {} could not be sent",
+                counted(pings.unsent as usize, "ping")
+            )?;
+        }
+        if pings.overdue > 0 {
+            writeln!(f, "{name}: {}", words::overdue(pings.overdue))?;
+        }
+        if pings.overdue == pings.received() {
+            writeln!(f, "  {OVERDUE_ADVICE}")?;
+        }
     }
     Ok(())
 }
 
-/// Lists hosts. Consecutive IPv4 addresses form a range.
-fn write_ranges(f: &mut fmt::Formatter<'_>, title: &str, hosts: &[&HostResult]) -> fmt::Result {
+fn write_all_silent(
+    f: &mut fmt::Formatter<'_>,
+    hosts: &[HostResult],
+    style: SummaryStyle,
+) -> fmt::Result {
+    let (overdue, silent): (Vec<_>, Vec<_>) = hosts
+        .iter()
+        .partition(|host| matches!(host.cause, Cause::RepliesOverdue(_)));
+    let (pinged, others): (Vec<_>, Vec<_>) = silent
+        .into_iter()
+        .partition(|host| host.pings.unanswered() > 0);
+    write_silent(f, "no reply from", &pinged, style)?;
+    write_silent(f, "no result for", &others, style)?;
+    if !overdue.is_empty() {
+        write_ranges(f, "no reply in time from", &overdue, style)?;
+        writeln!(f, "  {OVERDUE_ADVICE}")?;
+    }
+    Ok(())
+}
+
+/// Gives a few hosts a line each, unless that would only repeat one cause.
+fn write_silent(
+    f: &mut fmt::Formatter<'_>,
+    title: &str,
+    hosts: &[&HostResult],
+    style: SummaryStyle,
+) -> fmt::Result {
+    if hosts.len() > FEW {
+        return write_ranges(f, title, hosts, style);
+    }
+    if hosts.len() > MAX_REPEATS && hosts.iter().all(|host| host.cause == hosts[0].cause) {
+        write_ranges(f, title, hosts, style)?;
+        return writeln!(f, "  {}", hosts[0].cause);
+    }
+    for HostResult { name, pings, cause } in hosts {
+        writeln!(f, "{name}: {} sent, 0 received: {cause}", pings.sent)?;
+    }
+    Ok(())
+}
+
+/// Lists hosts. Consecutive IPv4 addresses form a range, but those of a list only if they are many.
+fn write_ranges(
+    f: &mut fmt::Formatter<'_>,
+    title: &str,
+    hosts: &[&HostResult],
+    style: SummaryStyle,
+) -> fmt::Result {
     let bits = |host: &HostResult| host.name.parse().ok().map(Ipv4Addr::to_bits);
     let mut ranges = hosts
-        .chunk_by(|one, next| bits(one).is_some_and(|one| bits(next) == Some(one.wrapping_add(1))));
-    let names = ranges.by_ref().take(FEW).map(|range| match range {
+        .chunk_by(|one, next| bits(one).is_some_and(|one| bits(next) == Some(one.wrapping_add(1))))
+        .flat_map(|range| {
+            let names_each = style.is_list && range.len() <= MAX_ROWS;
+            range.chunks(if names_each { 1 } else { range.len() })
+        });
+    let shown = if style.is_list || style.is_piped {
+        usize::MAX
+    } else {
+        FEW
+    };
+    let names = ranges.by_ref().take(shown).map(|range| match range {
         [first, .., last] => format!("{}-{}", first.name, last.name),
         _ => range[0].name.clone(),
     });
@@ -161,17 +253,23 @@ mod tests {
 
     /// Returns the summary of hosts that got four pings each, and replied after these milliseconds.
     fn summary(count: u32, replies: fn(u32) -> &'static [u64]) -> String {
+        styled(count, replies, SummaryStyle::default())
+    }
+
+    fn styled(count: u32, replies: fn(u32) -> &'static [u64], style: SummaryStyle) -> String {
         let hosts = (1..=count).map(|host| HostResult {
             name: Ipv4Addr::from_bits((10 << 24) + host).to_string(),
-            sent: 4,
-            received: replies(host).len() as u32,
-            times: replies(host)
-                .iter()
-                .map(|millis| millis * 1_000_000)
-                .collect(),
+            pings: PingCounts {
+                sent: 4,
+                times: replies(host)
+                    .iter()
+                    .map(|millis| millis * 1_000_000)
+                    .collect(),
+                ..PingCounts::default()
+            },
             cause: Cause::PortClosed,
         });
-        text(hosts.collect(), Duration::from_secs(4))
+        text(hosts.collect(), Duration::from_secs(4), style)
     }
 
     #[test]
@@ -189,6 +287,20 @@ no reply from 252 hosts:  10.0.0.1  10.0.0.3-10.0.0.8  10.0.0.10-10.0.0.254
 2 of 254 hosts replied in 4 s
 ";
         assert_eq!(text, expected);
+    }
+
+    #[test]
+    fn piped_list_names_every_host_and_the_silent_ones_first() {
+        let style = SummaryStyle {
+            is_list: true,
+            is_piped: true,
+        };
+        let text = styled(600, |host| if host % 6 < 3 { &[] } else { &[1] }, style);
+        let (silent, living) = text.split_once("mdev").unwrap();
+        assert_eq!(
+            [silent, living].map(|part| part.matches("10.0.").count()),
+            [300, 300]
+        );
     }
 
     #[test]

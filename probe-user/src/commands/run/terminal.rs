@@ -1,10 +1,11 @@
-//! `heartprobe run HOST...` on a terminal: the screen of `top`, and then a summary.
+//! `heartprobe run HOST...` that ends with a summary. A terminal shows the screen of `top` meanwhile.
 
 use std::{
     env,
     io::{self, IsTerminal as _},
     net::Ipv4Addr,
     process::ExitCode,
+    sync::Arc,
     time::Instant,
 };
 
@@ -18,11 +19,13 @@ use rustix::{
     process::getpgrp,
     termios::{tcgetpgrp, tcgetwinsize},
 };
+use tokio::net::TcpListener;
 
 use super::{
-    embedded::{Embedding, MonitorThread},
-    sampler::Sampler,
-    summary,
+    DEFAULT_LISTEN, RunArgs,
+    embedded::MonitorThread,
+    summary::{self, HostResult, SummaryStyle},
+    tally::{Tally, TallyFeature},
 };
 use crate::commands::{
     api::ApiClient,
@@ -47,56 +50,90 @@ pub fn is_available(reads_stdin: bool) -> bool {
         && env::var_os("TERM").is_none_or(|name| name != "dumb")
 }
 
-/// Keeps warnings for the screen and for the end, and discards the rest of the log, unless it is
-/// redirected. Call it before the monitor starts, or a line can land on the screen.
+/// Keeps warnings for the screen and for the end, and discards the rest of the log. Call it before
+/// the monitor starts, or a line can land on the screen.
 pub fn hold_log() {
-    if io::stderr().is_terminal() {
-        log::hold_warnings(|module| !STATE_LOGS.iter().any(|name| module.starts_with(name)));
-        log::mute();
+    log::hold_warnings(|module| !STATE_LOGS.iter().any(|name| module.starts_with(name)));
+    log::mute();
+}
+
+/// Opens the web server's socket, if the screen or the user needs one.
+async fn listen(args: &RunArgs, has_screen: bool) -> Result<Option<TcpListener>, BindError> {
+    const ANY_PORT: &str = "127.0.0.1:0";
+    if args.hosts.count.is_some() && !args.given.has_prefix::<RunArgs>("web.") {
+        return if has_screen {
+            bind(ANY_PORT).await.map(Some)
+        } else {
+            Ok(None)
+        };
+    }
+    match bind(&args.listen).await {
+        Err(BindError::InUse(_)) if has_screen && args.listen == DEFAULT_LISTEN => {
+            bind(ANY_PORT).await.map(Some)
+        }
+        bound => bound.map(Some),
     }
 }
 
-/// Runs a monitor and shows its hosts until the user quits. If the default address is in use, the
-/// page gets a free port.
-pub async fn show(
-    listen: &str,
-    is_default: bool,
-    run: impl FnOnce(Embedding) -> anyhow::Result<ExitCode> + Send + 'static,
-) -> anyhow::Result<()> {
+/// Runs a monitor until the user quits or the count is reached, and prints the summary.
+pub async fn run(args: RunArgs, has_screen: bool) -> anyhow::Result<ExitCode> {
     let mut stop = stop_signal()?;
-    let listener = match bind(listen).await {
-        Err(BindError::InUse(_)) if is_default => bind("127.0.0.1:0").await?,
-        bound => bound?,
-    };
-    let mut address = listener.local_addr()?;
-    if address.ip().is_unspecified() {
-        address.set_ip(Ipv4Addr::LOCALHOST.into());
-    }
-    let mut monitor =
-        MonitorThread::start(listener.into_std()?, run).context("starting the monitor")?;
+    let listener = listen(&args, has_screen).await?;
+    let address = listener.as_ref().map(TcpListener::local_addr).transpose()?;
+    let listener = listener.map(TcpListener::into_std).transpose()?;
+    let (count, is_list) = (args.hosts.count, args.hosts.is_list());
+    let tally = Arc::new(Tally::new(count));
+    let feature = TallyFeature(tally.clone());
+    let monitor = MonitorThread::start(listener, |mut embedding| {
+        embedding.features.0.push(Box::new(feature));
+        args.run_with(Some(embedding))
+    });
+    let mut monitor = monitor.context("starting the monitor")?;
     let live = tokio::select! {
         live = monitor.started() => live,
         _ = stop.recv() => None,
     };
+    let code =
+        |have_all_replied: bool| ExitCode::from(u8::from(count.is_some() && !have_all_replied));
     let Some(live) = live else {
-        return monitor.stop();
+        return monitor.stop().map(|()| code(false));
     };
-    let (begin, sampler) = (Instant::now(), Sampler::start(live)?);
+    let begin = Instant::now();
     let end = async {
         tokio::select! {
             _ = stop.recv() => {}
             () = monitor.ended() => {}
+            () = tally.completed(&live) => {}
         }
     };
-    let api = ApiClient::new(HttpClient::default(), &format!("http://{address}"));
-    let shown = top::show(api, TopMode::Pings, end).await;
-    let summary = summary::text(sampler.finish(), begin.elapsed());
+    let shown = if let Some(mut address) = address.filter(|_| has_screen) {
+        if address.ip().is_unspecified() {
+            address.set_ip(Ipv4Addr::LOCALHOST.into());
+        }
+        let api = ApiClient::new(HttpClient::default(), &format!("http://{address}"));
+        let mode = if is_list {
+            TopMode::List
+        } else {
+            TopMode::Pings
+        };
+        top::show(api, mode, end).await
+    } else {
+        end.await;
+        Ok(())
+    };
+    let (hosts, elapsed) = (tally.results(&live), begin.elapsed());
+    let code = code(!hosts.is_empty() && hosts.iter().all(HostResult::has_replied));
     let stopped = monitor.stop();
     log::finish();
-    if !io::stdout().is_terminal() {
+    let is_piped = !io::stdout().is_terminal();
+    if has_screen && is_piped {
         // The terminal was closed, which is an ordinary end.
-        return stopped;
+        return stopped.map(|()| code);
     }
-    stdout::print(summary)?;
-    stopped.and(shown)
+    stdout::print(summary::text(
+        hosts,
+        elapsed,
+        SummaryStyle { is_list, is_piped },
+    ))?;
+    stopped.and(shown).map(|()| code)
 }
