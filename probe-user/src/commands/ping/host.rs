@@ -1,6 +1,7 @@
 //! A host for `ping`, and its results.
 
 use std::{
+    collections::BTreeMap,
     io::{self, Write},
     net::SocketAddr,
 };
@@ -27,9 +28,11 @@ pub(super) struct PingedHost {
     pub(super) unsent: u32,
     /// Pings whose timeout ended without a pong.
     pub(super) missed: u32,
+    /// The round-trip times (ns) of the missed pings that were answered later, by sequence number.
+    pub(super) overdue: BTreeMap<u32, u64>,
     /// Connections that it refused, or answered with a failure.
     pub(super) failed: u32,
-    /// Packets from it that were no valid first pong in time.
+    /// Packets from it that were no valid first pong.
     pub(super) invalid: u32,
 }
 
@@ -45,6 +48,7 @@ impl PingedHost {
             sent: 0,
             unsent: 0,
             missed: 0,
+            overdue: BTreeMap::new(),
             invalid: 0,
         }
     }
@@ -55,6 +59,17 @@ impl PingedHost {
         // twice.
         self.sent
             .saturating_sub(self.missed + self.failed + self.times.len() as u32)
+    }
+
+    /// Returns how many missed pings have no reply at all.
+    fn lost(&self) -> u32 {
+        self.missed.saturating_sub(self.overdue.len() as u32)
+    }
+
+    /// Returns for how long after the last ping more overdue replies are likely, ns.
+    pub(super) fn overdue_wait(&self) -> Option<u64> {
+        let (_, newest) = self.overdue.last_key_value()?;
+        (self.lost() > 0).then_some(2 * newest)
     }
 
     /// Returns its name as the user wrote it, with its address if that is different.
@@ -76,13 +91,14 @@ impl PingedHost {
     pub(super) fn summary(&self, out: &mut impl Write) -> io::Result<()> {
         let received = self.times.len() as u32;
         let decided = self.missed + self.failed + received;
-        let lost = f64::from(self.missed) / f64::from(decided.max(1)) * 100.0;
+        let lost = f64::from(self.lost()) / f64::from(decided.max(1)) * 100.0;
         writeln!(out, "--- {} ---", self.shown())?;
         write!(out, "{} pings, {received} pongs", self.sent)?;
         if decided > 0 {
             write!(out, ", {lost:.0}% lost")?;
         }
         for (count, what) in [
+            (self.overdue.len() as u32, "late (after the timeout)"),
             (self.failed, "failed"),
             (self.in_flight(), "still in flight"),
             (self.unsent, "could not be sent"),
@@ -93,7 +109,12 @@ impl PingedHost {
             }
         }
         writeln!(out)?;
-        let stats: RttStats = self.times.iter().copied().collect();
+        let stats: RttStats = self
+            .times
+            .iter()
+            .chain(self.overdue.values())
+            .copied()
+            .collect();
         let Some([min, mean, max, deviation]) = stats.figures() else {
             return Ok(());
         };

@@ -1,6 +1,7 @@
 //! The loop of `ping`: a few hosts, a table in memory, and the monitor's rules for pongs.
 
 use std::{
+    collections::btree_map::Entry,
     io::{self, Write},
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
     sync::{
@@ -17,6 +18,7 @@ use heartprobe_net::udp::{
 };
 use heartprobe_os::{clock, random};
 use heartprobe_rows::{
+    engine::OverdueReply,
     in_flight::{PingInFlight, PingsInFlight},
     table::Table,
 };
@@ -47,7 +49,7 @@ pub(super) struct PingPace {
     pub(super) count: u32,
     /// Time between two pings to a host.
     pub(super) interval: Duration,
-    /// Later pongs do not count. At most [`MOST_IN_FLIGHT`] intervals, and less than 2^32 ns.
+    /// Later pongs count as late. At most [`MOST_IN_FLIGHT`] intervals, and less than 2^32 ns.
     pub(super) timeout: Duration,
 }
 
@@ -166,6 +168,7 @@ impl<W: Write> PingLoop for Pinger<W> {
         let mut inbox = Inbox::new(64);
         let mut round = 0;
         let mut next = clock::monotonic();
+        let mut last_sent = next;
         loop {
             // Waiting pongs are read first, and pings end by the time before that: so a pong that arrived in time counts, however
             // late it is read.
@@ -174,17 +177,25 @@ impl<W: Write> PingLoop for Pinger<W> {
             self.end_flights(now)?;
             let more = self.count == 0 || round < self.count;
             let open = self.hosts.iter().any(|host| host.in_flight() > 0);
-            if stopped || !(more || open) {
+            let overdue_wait = self.hosts.iter().filter_map(PingedHost::overdue_wait).max();
+            let linger = overdue_wait
+                .map(|wait| last_sent + wait)
+                .filter(|&end| now < end);
+            if stopped || !(more || open || linger.is_some()) {
                 return Ok(());
             }
             if more && now >= next {
                 self.send()?;
                 round += 1;
+                last_sent = now;
                 next = Moment(after(next.0, self.interval, now.0));
                 continue;
             }
             let next = more.then_some(next);
-            let until = [next, self.flights.next_end()].into_iter().flatten().min();
+            let until = [next, linger, self.flights.next_end()]
+                .into_iter()
+                .flatten()
+                .min();
             let sockets = self.sockets.iter().map(|(_, socket)| socket);
             wait(sockets, &self.stopper.waker, until.unwrap_or(now))?;
         }
@@ -308,6 +319,17 @@ impl<W: Write> Pinger<W> {
         let row = &self.table.rows()[target];
         let from = (source.ip().into(), source.port());
         let (fate, rtt) = pong.apply(row, &self.class, from, datagram.received.0);
+        if let Some(reply) = OverdueReply::of(&pong, row, &self.class, from, datagram.received)
+            && row.is_open(seq)
+            && row.answer(seq) == PingAnswer::None
+            && let Entry::Vacant(first) = self.hosts[target.get()].overdue.entry(seq)
+        {
+            let rtt = *first.insert(reply.rtt_ns) as f64 / 1e6;
+            let host = self.hosts[target.get()].shown();
+            return self.print(&format!(
+                "late reply from {host}: seq={seq} after {rtt:.3} ms"
+            ));
+        }
         let Some(rtt) = rtt else {
             let after = datagram.received.since(Moment(sent)) as f64 / 1e6;
             return self.count_invalid(source, fate, &format!(": seq={seq} after {after:.3} ms"));
@@ -327,7 +349,7 @@ impl<W: Write> Pinger<W> {
         self.print(&line)
     }
 
-    /// Counts a packet that was no valid first pong in time for its host.
+    /// Counts a packet that was no valid first pong for its host.
     fn count_invalid(&mut self, source: SocketAddr, fate: Fate, details: &str) -> io::Result<()> {
         let mut hosts = self.hosts.iter_mut();
         if let Some(host) = hosts.find(|host| host.address == source) {

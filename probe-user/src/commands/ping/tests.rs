@@ -255,7 +255,7 @@ fn invalid_pongs_are_reported_by_kind() {
 }
 
 #[test]
-fn pong_after_the_timeout_does_not_count() {
+fn pong_after_the_timeout_counts_once_as_late() {
     let host = Actor::new();
     let mut pinger = pinger(&[host.address()], 0, SHORT);
     let (stopper, output) = (pinger.stopper(), pinger.out.clone());
@@ -268,10 +268,14 @@ fn pong_after_the_timeout_does_not_count() {
     output.wait_for(&format!("no answer from {at}: seq=1\n"));
     let late = first.pong(0, 0, 0, 0).encode(&KEY).to_bytes();
     host.socket.send_to(&late, from).unwrap();
+    output.wait_for(&format!("late reply from {at}: seq=1 after "));
+    host.socket.send_to(&late, from).unwrap();
     output.wait_for(&format!("from {at}: stale, ignored: seq=1 after "));
     stopper.stop();
-    let pinger = pinging.join().unwrap();
+    let mut pinger = pinging.join().unwrap();
     assert!(!pinger.all_answered());
+    let said = said(&mut pinger);
+    assert!(said.contains(", 1 late (after the timeout)"), "{said}");
 }
 
 #[test]
