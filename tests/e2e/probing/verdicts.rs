@@ -312,3 +312,26 @@ fn replies_after_the_timeout_are_named_as_the_cause() {
         assert!(line.contains("its replies come after timeout"), "{line}");
     }
 }
+
+#[test]
+fn incident_of_slow_hosts_says_that_replies_come_after_the_timeout() {
+    require_root!();
+    for xdp in ["auto", "off"] {
+        let net = Net::new();
+        let hosts = (1..=6).map(|host| Host::start(&net.fleet, &format!("198.19.0.{host}")));
+        let hosts: Vec<_> = hosts.collect();
+        let config =
+            format!("xdp: {xdp}\ngroups: [{{name: test, interval: 1s, targets: [198.19.0.0/29]}}]");
+        let daemon = Daemon::run(&net.monitor, &config);
+        daemon.until_targets(6, "up", Duration::from_mins(1));
+        for host in &hosts {
+            host.now(slow(Duration::from_millis(1_300)));
+        }
+        daemon.until_logged_times("replies come after the timeout", 1, Duration::from_mins(1));
+        let host = crate::paging::incidents::json(&daemon, "targets/test/198.19.0.1");
+        assert!(
+            host["overdue_rtt_seconds"].as_f64() >= Some(1.299),
+            "{host}"
+        );
+    }
+}

@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use heartprobe_verdicts::cause::Cause;
 use probe_common::index::TargetIndex;
 
 use super::parents;
@@ -170,12 +171,25 @@ fn cause_with_services(facts: &Facts<'_>, decision: &Decision, total: u32) -> St
     }
 }
 
+/// Returns whether most of these hosts are down only because their replies are too slow.
+fn reply_too_late(facts: &Facts<'_>, hosts: &[TargetIndex]) -> bool {
+    const SAMPLES: usize = 100;
+    let sample = hosts.iter().step_by(hosts.len() / SAMPLES + 1);
+    let causes = sample.clone().map(|&host| facts.step.view.cause(host));
+    let overdue = causes.filter(|cause| matches!(cause, Some(Cause::RepliesOverdue(_))));
+    2 * overdue.count() > sample.len()
+}
+
 fn cause(facts: &Facts<'_>, decision: &Decision, total: u32) -> Option<String> {
+    const OVERDUE: &str = "replies come after the timeout";
     let Decision { topic, hosts, .. } = decision;
-    let parent =
-        parents::dead_parent(facts, topic, hosts).and_then(|(own, _)| facts.fleet.target(own));
+    let parent = parents::dead_parent(facts, topic, hosts).map(|(own, _)| own);
+    let is_overdue = topic.kind == IncidentKind::Down
+        && reply_too_late(facts, parent.as_ref().map_or(hosts, std::slice::from_ref));
+    let parent = parent.and_then(|own| facts.fleet.target(own));
     Some(match (&decision.scope, decision.rule, parent) {
         (IncidentScope::Other, ..) => format!("newest: {}", names(facts, decision)),
+        (.., Some(parent)) if is_overdue => format!("behind {}; its {OVERDUE}", parent.label()),
         (.., Some(parent)) => format!("behind {}", parent.label()),
         (IncidentScope::Target(id), ..) => {
             // With the other kinds the verdict is `up`, and its cause says nothing.
@@ -191,6 +205,7 @@ fn cause(facts: &Facts<'_>, decision: &Decision, total: u32) -> Option<String> {
             text::number(decision.removed.len() as u32)
         ),
         _ if topic.kind == IncidentKind::Down
+            && !is_overdue
             && (hosts.iter()).all(|&host| facts.clocks.history(host).is_new()) =>
         {
             let names = (hosts.len() <= MAX_NAMES).then(|| names(facts, decision));
@@ -203,7 +218,11 @@ fn cause(facts: &Facts<'_>, decision: &Decision, total: u32) -> Option<String> {
             let (count, total) = (hosts.len(), total as usize);
             let is_part = 2 * count < total || count <= MAX_NAMES && count < total;
             let names = (topic.kind.is_outage() && is_part).then(|| names(facts, decision));
-            format!("{}{}", text::NAMELY, names?)
+            match names.map(|names| format!("{}{names}", text::NAMELY)) {
+                Some(names) if is_overdue => format!("{names}; {OVERDUE}"),
+                None if is_overdue => OVERDUE.to_owned(),
+                names => names?,
+            }
         }
     })
 }
