@@ -7,6 +7,7 @@ pub mod dashboards;
 mod events;
 mod graphs;
 mod latency;
+mod long_ranges;
 mod page;
 mod prometheus;
 mod reports;

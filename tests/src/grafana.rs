@@ -16,7 +16,7 @@ pub fn list(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().into_iter().flatten()
 }
 
-/// Returns what a panel's target asks of Prometheus, for all monitors, with rates over this time.
+/// Returns what a panel's target asks of Prometheus, for all monitors, with steps and rates of this length.
 pub fn expression(target: &Value, rate_interval: &str) -> String {
     filtered_expression(target, rate_interval, ("group", ".*"))
 }
@@ -27,6 +27,8 @@ pub fn filtered_expression(target: &Value, rate_interval: &str, filter: (&str, &
         .as_str()
         .unwrap_or_default()
         .replace("$__rate_interval", rate_interval)
+        .replace("$__interval", rate_interval)
+        .replace("$__range", "6h")
         .replace("$label", filter.0)
         .replace("$value", filter.1)
         .replace("$job", ".+")

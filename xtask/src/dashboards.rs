@@ -2,6 +2,7 @@
 
 mod agents;
 mod archive;
+mod figures;
 mod fleet;
 mod group;
 mod mesh;

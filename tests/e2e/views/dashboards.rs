@@ -33,7 +33,7 @@ groups:
   - name: web
     targets: [198.19.0.1, 198.19.0.2, 198.19.0.3, {address: 198.19.0.4, labels: {rack: r7}}, 198.19.0.5, 198.19.0.6, 198.19.0.7, 203.0.113.1]
     overrides:
-      - {match: 198.19.0.1, services: [live, ended]}
+      - {match: 198.19.0.1, services: [live, ended], rtt_histogram: target}
       - {match: 198.19.0.4, services: [live]}
   - {name: db, targets: [198.19.0.8], services: [one, two], file_sd_configs: [{files: [invalid.yml]}]}
 ";

@@ -1,9 +1,10 @@
 //! Services and the agents that beat for them.
 
 use super::{
+    figures::of_answering,
     model::Dashboard,
     panel::{Panel, lines, ranking, states, table},
-    query::total_by_state,
+    query::{peak, total_by_state},
 };
 
 /// Returns the dashboard.
@@ -19,11 +20,11 @@ fn services() -> [Panel; 2] {
     [
         states(
             "Services that are not up",
-            "Number of services in each state except up.",
+            "The highest number of services in each state except up.",
         )
         .query(
             "{{state}}",
-            &total_by_state(r#"heartprobe_services{state!="up"}"#),
+            &total_by_state(&peak(r#"heartprobe_services{state!="up"}"#)),
         ),
         table(
             "Dead services",
@@ -68,12 +69,13 @@ fn beats() -> [Panel; 2] {
 
 fn worst() -> [Panel; 3] {
     let load = |title, description, metric| {
+        let load = of_answering(&format!("heartprobe_target_{metric}_ratio"));
         ranking(title, description)
             .unit("percentunit")
             .leads_to("target", &["group", "target"])
             .newest(
                 "{{target}}",
-                &format!("topk(10, max by (group, target) (heartprobe_target_{metric}_ratio))"),
+                &format!("topk(10, max by (group, target) ({load}))"),
             )
     };
     [
@@ -81,7 +83,7 @@ fn worst() -> [Panel; 3] {
             .leads_to("target", &["group", "target"])
             .newest(
                 "{{service}} on {{target}}",
-                "topk(10, max by (group, target, service) (increase(heartprobe_service_restarts_total[1h])))",
+                "topk(10, max by (group, target, service) (round(increase(heartprobe_service_restarts_total[1h]))))",
             ),
         load("CPU load", "Of all CPUs, as reported by the newest pong.", "cpu_load"),
         load("Memory used", "Memory that is not available without swapping, as reported by the newest pong.", "memory_used"),

@@ -1,9 +1,10 @@
 //! The whole fleet: how many are well, who is not, and how the network is.
 
 use super::{
+    figures::{WHOLE_RANGE, worst},
     model::Dashboard,
-    panel::{Panel, alarm, heatmap, incidents, lines, ranking, stat, states, table},
-    query::{per_cluster_by_instance, total, total_by_state},
+    panel::{Panel, alarm, graph, heatmap, incidents, lines, ranking, stat, states, table},
+    query::{count_per_step, peak, per_cluster_by_instance, total, total_by_state},
 };
 
 /// Returns the dashboard.
@@ -12,8 +13,8 @@ pub fn dashboard() -> Dashboard {
     Dashboard::new("fleet", "Heartprobe: fleet", about)
         .row("Incidents", [incidents("")])
         .row("Now", now())
+        .row("Delay and loss", network())
         .row("Hosts", hosts())
-        .row("Network", network())
         .row("Jobs", jobs())
 }
 
@@ -44,13 +45,13 @@ fn now() -> [Panel; 6] {
 fn hosts() -> [Panel; 4] {
     let silent = "bottomk(100, max by (group, target) (heartprobe_target_missed > 1))";
     [
-        states("Hosts that are not up", "Number of hosts in each state except up.").query(
+        states("Hosts that are not up", "The highest number of hosts in each state except up.").query(
             "{{state}}",
-            &total_by_state(r#"heartprobe_targets{state!="up"}"#),
+            &total_by_state(&peak(r#"heartprobe_targets{state!="up"}"#)),
         ),
         states("Changes", "Number of hosts that changed to each state.").query(
             "{{state}}",
-            &total_by_state("increase(heartprobe_state_changes_total[$__rate_interval])"),
+            &total_by_state(&count_per_step("heartprobe_state_changes_total")),
         ),
         ranking("Worst groups", "The share of hosts that are dead or zombies. Click one to see its hosts.")
             .unit("percentunit")
@@ -71,44 +72,53 @@ fn hosts() -> [Panel; 4] {
     ]
 }
 
-fn network() -> [Panel; 4] {
-    let quantile = |quantile| {
-        format!(
-            "histogram_quantile({quantile}, sum by (le) (rate(heartprobe_rtt_seconds_bucket[$__rate_interval])))"
-        )
+/// Returns a line for each of the worst sites and groups. `figure` takes matchers and a window.
+///
+/// Their series have only the label `scope`, so the filter is applied to its last part. The second
+/// selector matches if there is no filter, or if it is on a label that Prometheus adds.
+fn worst_scopes(figure: fn(&str, &str) -> String) -> String {
+    let selected = |window| {
+        let matchers = [
+            r#"scope=~"(.*,)?$label=($value)""#,
+            r#"scope!~".*,.*", $label=~"$value""#,
+        ];
+        matchers
+            .map(|matchers| figure(matchers, window))
+            .join(" or ")
     };
+    worst("scope", &selected("[$__interval]"), &selected(WHOLE_RANGE))
+}
+
+fn network() -> [Panel; 3] {
+    const SHOWN: &str = "Shows the worst 20 of the time range, a minute or two late. \
+        The filter takes group or a label of the topology.";
+    let delay = worst_scopes(|matchers, window| {
+        format!(
+            r#"quantile_over_time(0.5, heartprobe_scope_rtt_seconds{{{matchers}, percentile="50"}}{window})"#
+        )
+    });
+    let loss = worst_scopes(|matchers, window| {
+        format!("avg_over_time(heartprobe_scope_loss_ratio{{{matchers}}}{window})")
+    });
     [
+        graph(
+            "Delay by site and group",
+            &format!("The median round-trip time. {SHOWN}"),
+            "s",
+        )
+        .of_history()
+        .leads_to("zone", &["scope"])
+        .query("{{scope}}", &delay),
+        graph(
+            "Loss of live hosts by site and group",
+            &format!("The fraction of pings that live hosts lost. {SHOWN}"),
+            "percentunit",
+        )
+        .leads_to("zone", &["scope"])
+        .query("{{scope}}", &loss),
         heatmap("Round-trip times", "Number of pongs by round-trip time.")
-            .buckets("sum by (le) (increase(heartprobe_rtt_seconds_bucket[$__rate_interval]))"),
-        lines(
-            "Round-trip time",
-            "Half of the pongs, and 99 % of them, were faster.",
-        )
-        .unit("s")
-        .query("median", &quantile("0.5"))
-        .query("99 %", &quantile("0.99")),
-        lines(
-            "Pings missed",
-            "Share of all pings, including those to dead hosts.",
-        )
-        .unit("percentunit")
-        .query(
-            "missed",
-            "sum(rate(heartprobe_pings_missed_total[$__rate_interval])) / (
-                    sum(rate(heartprobe_pings_missed_total[$__rate_interval]))
-                    + sum(rate(heartprobe_rtt_seconds_count[$__rate_interval]))
-                )",
-        ),
-        lines(
-            "Late pongs",
-            "Share of pongs that arrived after late_after.",
-        )
-        .unit("percentunit")
-        .query(
-            "late",
-            r#"sum(rate(heartprobe_pongs_total{fate="late"}[$__rate_interval]))
-                / sum(rate(heartprobe_pongs_total{fate=~"ok|late"}[$__rate_interval]))"#,
-        ),
+            .size(24, 6)
+            .buckets("heartprobe_rtt_seconds_bucket"),
     ]
 }
 

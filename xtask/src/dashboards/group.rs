@@ -1,11 +1,14 @@
-//! One group: its hosts and services by state, the worst of them, and its round-trip times.
+//! One group: delay and loss of its hosts, and its hosts and services by state.
 
 use super::{
+    figures::{Hosts, WHOLE_RANGE, of_answering, worst},
     model::Dashboard,
-    panel::{Panel, alarm, heatmap, incidents, lines, ranking, stat, states, table},
-    query::{total, total_by_state},
+    panel::{Panel, alarm, graph, heatmap, incidents, ranking, stat, states, table},
+    query::{count_per_step, peak, total, total_by_state},
     zone::smoke,
 };
+
+const HOSTS: Hosts = Hosts::per_step(r#"group="$group""#);
 
 /// Returns the dashboard.
 pub fn dashboard() -> Dashboard {
@@ -15,19 +18,52 @@ pub fn dashboard() -> Dashboard {
         "The hosts of one group, and the worst of them.",
     )
     .variable("group", "Group", "heartprobe_targets")
+    .row("Delay and loss by host", [delay(), loss(), host_table()])
     // An incident of several groups has no label `group`.
     .row("Incidents", [incidents(r#"{group=~"$group|"}"#)])
     .row("Now", now())
     .row("Hosts and services", members())
-    .row("The ten worst", worst())
-    .row("Delay and loss", smoke("group=$group"))
-    .row("Network", network())
+    .row("Delay and loss of the group", smoke("group=$group"))
+    .row("Round-trip times and load", details())
 }
 
-/// Returns the round-trip time that this share of the pongs keep below.
-fn quantile(share: &str) -> String {
-    let buckets = r#"rate(heartprobe_rtt_seconds_bucket{group="$group"}[$__rate_interval])"#;
-    format!("histogram_quantile({share}, sum by (le) ({buckets}))")
+fn delay() -> Panel {
+    let rank = HOSTS.during(WHOLE_RANGE).mean("rtt_seconds");
+    graph("Delay by host", "The median round-trip time of the 20 slowest hosts of the time range. Healthy hosts need metrics.detail: all.", "s")
+        .leads_to("target", &["group", "target"])
+        .query("{{target}}", &worst("group, target", &HOSTS.rtt(0.5), &rank))
+}
+
+fn loss() -> Panel {
+    // Empty addresses would otherwise take all places.
+    let rank = format!("{} % 1", HOSTS.during(WHOLE_RANGE).loss());
+    let loss = HOSTS.during("[$__rate_interval]").loss();
+    graph("Loss by host", "The fraction of scheduled pings that were missed in 4 minutes or more, for the worst 20 hosts of the time range. Hosts that never answered rank last.", "percentunit")
+        .leads_to("target", &["group", "target"])
+        .query("{{target}}", &worst("group, target", &loss, &rank))
+}
+
+fn host_table() -> Panel {
+    let hosts = HOSTS.during("[5m]");
+    let jitter = r#"heartprobe_target_jitter_seconds{group="$group"}"#.to_owned();
+    let [median, longest, jitter, loss] = [hosts.rtt(0.5), hosts.rtt(1.0), jitter, hosts.loss()]
+        .map(|figure| format!("max by (group, target) ({figure})"));
+    let listed = [&median, &jitter, &loss]
+        .map(|figure| format!("topk(300, {figure})"))
+        .join(" or ");
+    let column = |figure: &str| format!("{figure} and ({listed})");
+    table("Hosts in the last 5 minutes", "The worst 300 hosts by median, by jitter and by loss. Jitter covers the last 90 pings. Click a heading to sort.")
+        .size(24, 9)
+        .leads_to("target", &["group", "target"])
+        .worst_first("Loss")
+        .column("Median", "s", &column(&median))
+        .column("Longest scraped", "s", &column(&longest))
+        .column("Jitter", "s", &column(&jitter))
+        .column("Loss", "percentunit", &column(&loss))
+}
+
+fn percentile(percent: u8) -> String {
+    format!(r#"max(heartprobe_scope_rtt_seconds{{scope="group=$group", percentile="{percent}"}})"#)
 }
 
 fn now() -> [Panel; 6] {
@@ -47,26 +83,32 @@ fn now() -> [Panel; 6] {
             "",
             &total(r#"heartprobe_services{group="$group", state="dead"}"#),
         ),
-        stat("Median round-trip time", "Half of the pongs were faster.")
-            .unit("s")
-            .query("", &quantile("0.5")),
-        stat("99 % round-trip time", "99 % of the pongs were faster.")
-            .unit("s")
-            .query("", &quantile("0.99")),
+        stat(
+            "Median round-trip time",
+            "Half of the replies of the last full minute were faster.",
+        )
+        .of_history()
+        .query("", &percentile(50)),
+        stat(
+            "95 % round-trip time",
+            "95 % of the replies of the last full minute were faster.",
+        )
+        .of_history()
+        .query("", &percentile(95)),
     ]
 }
 
 fn members() -> [Panel; 5] {
     [
-        states("Hosts that are not up", "Number of hosts in each state except up.")
+        states("Hosts that are not up", "The highest number of hosts in each state except up.")
             .size(8, 8)
-            .query("{{state}}", &total_by_state(r#"heartprobe_targets{group="$group", state!="up"}"#)),
-        states("Services that are not up", "Number of services in each state except up.")
+            .query("{{state}}", &total_by_state(&peak(r#"heartprobe_targets{group="$group", state!="up"}"#))),
+        states("Services that are not up", "The highest number of services in each state except up.")
             .size(8, 8)
-            .query("{{state}}", &total_by_state(r#"heartprobe_services{group="$group", state!="up"}"#)),
+            .query("{{state}}", &total_by_state(&peak(r#"heartprobe_services{group="$group", state!="up"}"#))),
         states("Changes", "Number of hosts that changed to each state.").size(8, 8).query(
             "{{state}}",
-            &total_by_state(r#"increase(heartprobe_state_changes_total{group="$group"}[$__rate_interval])"#),
+            &total_by_state(&count_per_step(r#"heartprobe_state_changes_total{group="$group"}"#)),
         ),
         table("Hosts that are not up", "At most a hundred. Click one to see its host.")
             .leads_to("target", &["group", "target"])
@@ -85,45 +127,18 @@ fn members() -> [Panel; 5] {
     ]
 }
 
-fn worst() -> [Panel; 3] {
-    let ranking = |title, description, unit, query: &str| {
-        ranking(title, description)
-            .unit(unit)
+fn details() -> [Panel; 2] {
+    let load = of_answering(r#"heartprobe_target_cpu_load_ratio{group="$group"}"#);
+    [
+        heatmap("Round-trip times", "Number of pongs by round-trip time.")
+            .size(16, 8)
+            .buckets(r#"heartprobe_rtt_seconds_bucket{group="$group"}"#),
+        ranking("CPU load", "Of all CPUs, as reported by the newest pong.")
+            .unit("percentunit")
             .leads_to("target", &["group", "target"])
             .newest(
                 "{{target}}",
-                &format!("topk(10, max by (group, target) ({query}))"),
-            )
-    };
-    [
-        ranking(
-            "Slowest",
-            "The round-trip time of the newest pong, of hosts that answer.",
-            "s",
-            r#"heartprobe_target_rtt_seconds{group="$group"} and heartprobe_target_up == 1"#,
-        ),
-        ranking(
-            "Loss",
-            "Share of pings lost within an hour.",
-            "percentunit",
-            r#"1 - increase(heartprobe_target_pongs_total{group="$group"}[1h]) / increase(heartprobe_target_pings_total[1h])"#,
-        ),
-        ranking(
-            "CPU load",
-            "Of all CPUs, as reported by the newest pong.",
-            "percentunit",
-            r#"heartprobe_target_cpu_load_ratio{group="$group"}"#,
-        ),
-    ]
-}
-
-fn network() -> [Panel; 2] {
-    [
-        heatmap("Round-trip times", "Number of pongs by round-trip time.")
-            .buckets(r#"sum by (le) (increase(heartprobe_rtt_seconds_bucket{group="$group"}[$__rate_interval]))"#),
-        lines("Round-trip time", "Half of the pongs, and 99 % of them, were faster.")
-            .unit("s")
-            .query("median", &quantile("0.5"))
-            .query("99 %", &quantile("0.99")),
+                &format!("topk(10, max by (group, target) ({load}))"),
+            ),
     ]
 }

@@ -3,7 +3,7 @@
 use super::{
     model::Dashboard,
     panel::{incidents, lines, matrix},
-    query::per_cluster,
+    query::{peak, per_cluster},
 };
 
 const LOSS: &str = "max by (from, to) (heartprobe_mesh_loss_ratio)";
@@ -31,15 +31,18 @@ pub fn dashboard() -> Dashboard {
         )
         .unit("s"),
     ];
+    let per_step = |metric| {
+        format!("max by (from, to) (avg_over_time(heartprobe_mesh_{metric}[$__interval]))")
+    };
     let over_time = [
         lines("Loss", "The fraction of pings that are lost between sites.")
             .size(12, 8)
             .unit("percentunit")
-            .query("{{from}} to {{to}}", LOSS),
+            .query("{{from}} to {{to}}", &per_step("loss_ratio")),
         lines("Delay", "The round-trip time between sites.")
             .size(12, 8)
             .unit("s")
-            .query("{{from}} to {{to}}", DELAY),
+            .query("{{from}} to {{to}}", &per_step("rtt_seconds")),
         lines(
             "Paths in trouble",
             "The loss of zones while they are cut off or lossy.",
@@ -48,7 +51,7 @@ pub fn dashboard() -> Dashboard {
         .unit("percentunit")
         .query(
             "{{scope}}",
-            "max by (scope) (heartprobe_mesh_path_loss_ratio)",
+            &format!("max by (scope) {}", peak("heartprobe_mesh_path_loss_ratio")),
         ),
         lines(
             "Agents",

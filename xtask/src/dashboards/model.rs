@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::{
     panel::Panel,
-    query::{datasource, of_monitors},
+    query::{datasource, of_monitors, peak},
 };
 
 /// Grafana's grid.
@@ -115,10 +115,11 @@ impl Dashboard {
 
 /// Marks the time of each incident in all graphs. Warnings would crowd them.
 fn incident_annotations() -> Value {
-    let query = r#"max by (id, kind, scope, cause) (heartprobe_incident_affected{severity="critical"} > 0)"#;
+    let affected = peak(r#"heartprobe_incident_affected{severity="critical"}"#);
+    let query = format!("max by (id, kind, scope, cause) ({affected} > 0)");
     json!({
         "name": "Incidents", "enable": true, "iconColor": "red", "datasource": datasource(),
-        "expr": of_monitors(query), "step": "1m", "titleFormat": "{{scope}}", "textFormat": "{{cause}}", "tagKeys": "kind",
+        "expr": of_monitors(&query), "step": "1m", "titleFormat": "{{scope}}", "textFormat": "{{cause}}", "tagKeys": "kind",
     })
 }
 

@@ -2,7 +2,8 @@
 
 use super::{
     model::Dashboard,
-    panel::{Panel, alarm, lines, stat, table, timeline},
+    panel::{Panel, alarm, heatmap, lines, stat, table, timeline},
+    query::peak,
 };
 
 /// Returns the dashboard.
@@ -61,20 +62,17 @@ fn now() -> [Panel; 6] {
         )
         .size(24, 6)
         .of_troubles()
-        .query("{{reason}} ({{instance}})", "heartprobe_monitor_unfit"),
+        .query(
+            "{{reason}} ({{instance}})",
+            &peak("heartprobe_monitor_unfit"),
+        ),
     ]
 }
 
 fn cost() -> [Panel; 2] {
-    let lag = |quantile| {
-        let buckets = rate("ping_lag_seconds_bucket");
-        format!("histogram_quantile({quantile}, sum by (instance, le) ({buckets}))")
-    };
     [
-        lines("Ping lag", "How late pings are sent.")
-            .unit("s")
-            .query("median ({{instance}})", &lag("0.5"))
-            .query("99 % ({{instance}})", &lag("0.99")),
+        heatmap("Ping lag", "How late pings are sent.")
+            .buckets("heartprobe_ping_lag_seconds_bucket"),
         lines("CPU for verdicts", "Share of one CPU.")
             .unit("percentunit")
             .query("{{instance}}", &rate("evaluation_seconds_sum")),

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::query::{datasource, of_monitors};
+use super::query::{count_per_step, datasource, of_monitors};
 
 /// The states of hosts and services: number, name and colour.
 const STATES: [(u8, &str, &str); 7] = [
@@ -52,16 +52,31 @@ pub fn lines(title: &str, description: &str) -> Panel {
     Panel::new("timeseries", title, description, &options).custom("fillOpacity", 10)
 }
 
-/// Bars that add up, of each state a colour.
+/// Lines of a figure that starts at 0. They have no fill, which would hide other lines.
+pub fn graph(title: &str, description: &str, unit: &str) -> Panel {
+    let panel = lines(title, description)
+        .unit(unit)
+        .default("min", 0)
+        .custom("fillOpacity", 0);
+    if unit == "percentunit" {
+        // Grafana would scale a flat 0 to 10,000 %.
+        return panel.custom("axisSoftMax", 0.01);
+    }
+    panel
+}
+
+/// An area for each state, in its colour. They are not stacked, because a host that dies is both
+/// `critical` and `dead` within one step.
 pub fn states(title: &str, description: &str) -> Panel {
     let colour = |(_, name, colour): (u8, &str, &str)| {
         let colour = json!({"mode": "fixed", "fixedColor": colour});
         by_name(name, &[("color", colour)])
     };
     let mut panel = lines(title, description)
-        .custom("drawStyle", "bars")
-        .custom("fillOpacity", 80)
-        .custom("stacking", json!({"mode": "normal", "group": "A"}));
+        .custom("lineInterpolation", "stepBefore")
+        .custom("fillOpacity", 40)
+        .default("min", 0)
+        .default("decimals", 0);
     panel.json["fieldConfig"]["overrides"] = STATES.into_iter().map(colour).collect();
     panel
 }
@@ -142,18 +157,37 @@ pub fn matrix(title: &str, description: &str, query: &str, colour: &str, steps: 
 
 /// Returns the open incidents that match a selector such as `{group="$group"}`, which may be empty.
 pub fn incidents(selector: &str) -> Panel {
+    let open = |label| {
+        format!(
+            "max by (id, severity, kind, since, url{label}) (heartprobe_incident_affected{selector} > 0)"
+        )
+    };
+    // The label `cause` dates from the opening. It serves only monitors that export no sentence.
     let query = format!(
-        "max by (severity, kind, scope, total, since, cause, url) (heartprobe_incident_affected{selector} > 0)"
+        r#"0 * {} + on (id) group_left (text) topk by (id) (1, heartprobe_incident_text)
+        or on (id) max without (scope, cause) (label_join({}, "text", ": ", "scope", "cause"))"#,
+        open(""),
+        open(", scope, cause")
     );
     let mut panel = table("Open incidents", "One row for each cause. Click one to see its page on the monitor.")
         .size(24, 6)
         .default("noValue", "-")
         .default("links", json!([{"title": "Show this incident", "url": "${__data.fields.url:raw}", "targetBlank": true}]))
         .column("Affected", "short", &query);
-    let order = json!({"severity": 0, "scope": 1, "kind": 2, "Value": 3, "total": 4, "since": 5, "cause": 6, "url": 7});
-    panel.json["transformations"][1]["options"]["indexByName"] = order;
-    panel.json["options"]["sortBy"] = json!([{"displayName": "Affected", "desc": true}]);
-    panel
+    let organize = &mut panel.json["transformations"][1]["options"];
+    organize["indexByName"] =
+        json!({"severity": 0, "text": 1, "kind": 2, "Value": 3, "since": 4, "url": 5});
+    organize["excludeByName"]["id"] = true.into();
+    if let Some(overrides) = panel.json["fieldConfig"]["overrides"].as_array_mut() {
+        overrides.push(by_name(
+            "text",
+            &[
+                ("displayName", json!("Incident")),
+                ("custom.minWidth", json!(700)),
+            ],
+        ));
+    }
+    panel.worst_first("Affected")
 }
 
 fn last() -> Value {
@@ -255,6 +289,15 @@ impl Panel {
             .default("min", 0)
     }
 
+    /// Its values are times of the history, which end at 4.29 s.
+    pub fn of_history(mut self) -> Self {
+        let capped = json!({"type": "range", "options": {"from": 4.29, "to": 4.3, "result": {"text": "at least 4.29 s", "index": 1}}});
+        if let Some(mappings) = self.json["fieldConfig"]["defaults"]["mappings"].as_array_mut() {
+            mappings.push(capped);
+        }
+        self.unit("s")
+    }
+
     /// Its values are numbers of states.
     pub fn of_states(self) -> Self {
         self.default("mappings", state_names())
@@ -310,15 +353,21 @@ impl Panel {
     }
 
     /// Shows the buckets of a histogram.
-    pub fn buckets(self, expression: &str) -> Self {
+    pub fn buckets(self, series: &str) -> Self {
         let format =
             json!({"legendFormat": "{{le}}", "range": true, "instant": false, "format": "heatmap"});
-        self.target(expression, format)
+        self.target(&format!("sum by (le) {}", count_per_step(series)), format)
     }
 
     /// Sorts the rows of a table by this column, the smallest first.
     pub fn sorted_by(mut self, column: &str) -> Self {
         self.json["options"]["sortBy"] = json!([{"displayName": column, "desc": false}]);
+        self
+    }
+
+    /// Sorts the rows of a table by this column, the largest first.
+    pub fn worst_first(mut self, column: &str) -> Self {
+        self.json["options"]["sortBy"] = json!([{"displayName": column, "desc": true}]);
         self
     }
 
@@ -352,7 +401,9 @@ impl Panel {
         let words: Vec<_> = expression.split_whitespace().collect();
         query["expr"] = of_monitors(&words.join(" ")).into();
         query["datasource"] = datasource();
-        if expression.contains("$__rate_interval") {
+        let needs_scrape =
+            expression.contains("$__interval") && self.json["type"] != "state-timeline";
+        if needs_scrape || expression.contains("$__rate_interval") {
             // Grafana assumes a scrape every 15 s, but Prometheus' default is a minute. A rate
             // needs two samples, and Grafana makes its range four times this step.
             query["interval"] = "1m".into();

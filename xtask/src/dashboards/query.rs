@@ -60,3 +60,18 @@ pub fn of_monitors(expression: &str) -> String {
     let parts: Vec<_> = std::iter::once(first).chain(parts.map(chosen)).collect();
     parts.join("heartprobe_")
 }
+
+/// Returns the highest value of each step. A plain selector would skip an outage that is shorter than
+/// a step. It remains as the fallback for steps without a scrape, where `1 *` drops the name.
+pub fn peak(series: &str) -> String {
+    format!("(max_over_time({series}[$__interval]) or 1 * {series})")
+}
+
+/// Returns by how much a counter grew in each step. `increase` would extrapolate, and count each event
+/// in several steps. `last_over_time` bridges failed scrapes.
+pub fn count_per_step(counter: &str) -> String {
+    let now = format!("last_over_time({counter}[5m])");
+    let before = format!("last_over_time({counter}[5m] offset $__interval)");
+    // After a reset, the whole value is new.
+    format!("({now} - {before} >= 0 or {now} + 0 * {before})")
+}

@@ -2,9 +2,13 @@
 //! host.
 
 use super::{
+    figures::Hosts,
     model::Dashboard,
-    panel::{Panel, lines, timeline},
+    panel::{Panel, graph, heatmap, lines, timeline},
+    query::{count_per_step, peak},
 };
+
+const HOST: Hosts = Hosts::per_step(r#"group="$group", target="$target""#);
 
 /// Returns the dashboard.
 pub fn dashboard() -> Dashboard {
@@ -26,11 +30,7 @@ pub fn dashboard() -> Dashboard {
 
 /// Returns a metric of the chosen host.
 fn of_host(metric: &str) -> String {
-    format!(r#"heartprobe_{metric}{{group="$group", target="$target"}}"#)
-}
-
-fn increase(metric: &str) -> String {
-    format!("increase({}[$__rate_interval])", of_host(metric))
+    format!("heartprobe_{metric}{{{}}}", HOST.matchers)
 }
 
 fn states() -> [Panel; 2] {
@@ -38,42 +38,40 @@ fn states() -> [Panel; 2] {
         timeline("Host", "The verdict of each monitor.")
             .size(24, 4)
             .of_states()
-            .query("{{instance}}", &of_host("target_state")),
+            .query("{{instance}}", &peak(&of_host("target_state"))),
         timeline("Services", "The state of the host's services, by monitor.")
             .size(24, 6)
             .of_states()
-            .query("{{service}} ({{instance}})", &of_host("service_state")),
+            .query(
+                "{{service}} ({{instance}})",
+                &peak(&of_host("service_state")),
+            ),
     ]
 }
 
-fn network() -> [Panel; 4] {
-    let rtt = |quantile| {
-        format!(
-            "quantile_over_time({quantile}, {}[$__rate_interval])",
-            of_host("target_rtt_seconds")
-        )
-    };
-    let share = |part, all| format!("{} / {}", increase(part), increase(all));
+fn network() -> [Panel; 6] {
+    let counters = HOST.during("[$__rate_interval]");
     [
-        lines("Round-trip time", "Only the newest pong of each scrape counts.")
-            .unit("s")
-            .query("median ({{instance}})", &rtt("0.5"))
-            .query("95 % ({{instance}})", &rtt("0.95"))
-            .query("longest ({{instance}})", &rtt("1")),
-        lines("Loss and late pongs", "Share of pings that were lost, and of pongs that arrived after late_after.")
-            .unit("percentunit")
-            .query("lost ({{instance}})", &format!("1 - {}", share("target_pongs_total", "target_pings_total")))
-            .query("late ({{instance}})", &share("target_late_total", "target_pongs_total")),
+        graph("Round-trip time", "Only the newest pong of each scrape counts. A silent host has a gap.", "s")
+            .query("median ({{instance}})", &HOST.rtt(0.5))
+            .query("longest ({{instance}})", &HOST.rtt(1.0)),
+        graph("Loss and late pongs", "The fraction of scheduled pings that were missed, and of pongs that arrived after late_after. Each point covers 4 minutes or more.", "percentunit")
+            .query("lost ({{instance}})", &counters.loss())
+            .query("late ({{instance}})", &format!("clamp_max({}, 1)", counters.fraction("late_total", "pongs_total"))),
+        graph("Jitter", "The mean difference between consecutive round-trip times of the last 90 pings.", "s")
+            .query("{{instance}}", &HOST.mean("jitter_seconds")),
+        heatmap("Round-trip times", "Number of pongs by round-trip time. Needs rtt_histogram: target.")
+            .buckets(&of_host("target_rtt_histogram_seconds_bucket")),
         lines(
             "One-way delays",
             "The time to the host and the time back. Needs synchronised clocks on monitor and host.",
         )
         .unit("s")
-        .query("to the host ({{instance}})", &of_host("target_forward_delay_seconds"))
-        .query("back ({{instance}})", &of_host("target_return_delay_seconds")),
+        .query("to the host ({{instance}})", &HOST.mean("forward_delay_seconds"))
+        .query("back ({{instance}})", &HOST.mean("return_delay_seconds")),
         lines("Broken path", "Loss on the worst of several paths to the host. Empty if all paths are equally good.")
             .unit("percentunit")
-            .query("loss ({{instance}})", &of_host("target_path_loss_ratio")),
+            .query("loss ({{instance}})", &peak(&of_host("target_path_loss_ratio"))),
     ]
 }
 
@@ -82,19 +80,21 @@ fn host() -> [Panel; 4] {
     [
         lines("Load", "As reported by the newest pong.")
             .unit("percentunit")
-            .query("CPU ({{instance}})", &of_host("target_cpu_load_ratio"))
-            .query(
-                "memory ({{instance}})",
-                &of_host("target_memory_used_ratio"),
-            ),
+            .query("CPU ({{instance}})", &HOST.mean("cpu_load_ratio"))
+            .query("memory ({{instance}})", &HOST.mean("memory_used_ratio")),
         lines(
             "Clock offset",
             "How far the host's clock is ahead of the monitor's.",
         )
         .unit("s")
-        .query("{{instance}}", &of_host("target_clock_offset_seconds")),
+        .query("{{instance}}", &HOST.mean("clock_offset_seconds")),
         lines("Boots", "How often the host has rebooted.")
-            .query("{{instance}}", &increase("target_boots_total")),
+            .bars("blue")
+            .default("decimals", 0)
+            .query(
+                "{{instance}}",
+                &count_per_step(&of_host("target_boots_total")),
+            ),
         lines(
             "Beats",
             "Beats received from each service per second, and beats lost.",

@@ -134,11 +134,21 @@ fn queries_select_the_monitor_and_a_suitable_rate_interval() {
                 for part in expression.split(function).skip(1) {
                     let range = part.split_once('[').unwrap().1;
                     let fits = range.starts_with("$__rate_interval]") && target["interval"] == "1m"
-                        || range.starts_with("1h]");
+                        || ["5m]", "1h]", "$__range]"]
+                            .iter()
+                            .any(|long| range.starts_with(long));
                     assert!(fits, "{name}: {expression}");
                 }
             }
         }
+    }
+}
+
+#[test]
+fn buckets_serve_only_heat_maps() {
+    for (name, panel) in panels() {
+        let has_buckets = panel["targets"].to_string().contains("_bucket");
+        assert_eq!(has_buckets, panel["type"] == "heatmap", "{name}");
     }
 }
 

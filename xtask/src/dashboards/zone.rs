@@ -2,7 +2,7 @@
 
 use super::{
     model::Dashboard,
-    panel::{Panel, lines},
+    panel::{Panel, graph},
 };
 
 /// Returns the dashboard.
@@ -18,31 +18,34 @@ pub fn dashboard() -> Dashboard {
 
 /// Returns the smoke graph of a scope. Of several monitors, the worst one counts.
 pub fn smoke(scope: &str) -> [Panel; 2] {
-    let percentile = |percentile: u8| {
-        format!(
-            r#"max(heartprobe_scope_rtt_seconds{{scope="{scope}", percentile="{percentile}"}})"#
-        )
+    // A step can have many minutes. The outer band takes their extremes, so that a short peak shows.
+    let percentile = |percent: u8, of_minutes: f64| {
+        let minutes =
+            format!(r#"heartprobe_scope_rtt_seconds{{scope="{scope}", percentile="{percent}"}}"#);
+        format!("max(quantile_over_time({of_minutes}, {minutes}[$__interval]))")
     };
+    let loss = format!(
+        r#"max(avg_over_time(heartprobe_scope_loss_ratio{{scope="{scope}"}}[$__interval]))"#
+    );
+    let about = "The median round-trip time, within the range of half of the replies, and of 90 %. \
+                 If a point covers several minutes, the outer band is that of the extreme ones.";
     [
-        lines(
-            "Delay",
-            "The median round-trip time, within the range of half of the replies, and of 90 %.",
+        graph("Delay", about, "s")
+            .size(24, 10)
+            .of_history()
+            .query("95 %", &percentile(95, 1.0))
+            .query("75 %", &percentile(75, 0.5))
+            .query("median", &percentile(50, 0.5))
+            .query("25 %", &percentile(25, 0.5))
+            .query("5 %", &percentile(5, 0.0))
+            .bands("blue", &[["95 %", "5 %"], ["75 %", "25 %"]]),
+        graph(
+            "Loss",
+            "The fraction of pings that live hosts lost.",
+            "percentunit",
         )
-        .size(24, 10)
-        .unit("s")
-        .query("95 %", &percentile(95))
-        .query("75 %", &percentile(75))
-        .query("median", &percentile(50))
-        .query("25 %", &percentile(25))
-        .query("5 %", &percentile(5))
-        .bands("blue", &[["95 %", "5 %"], ["75 %", "25 %"]]),
-        lines("Loss", "The fraction of pings that live hosts lost.")
-            .size(24, 5)
-            .unit("percentunit")
-            .bars("orange")
-            .query(
-                "lost",
-                &format!(r#"max(heartprobe_scope_loss_ratio{{scope="{scope}"}})"#),
-            ),
+        .size(24, 5)
+        .bars("orange")
+        .query("lost", &loss),
     ]
 }

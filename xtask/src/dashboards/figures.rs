@@ -1,0 +1,93 @@
+//! The queries for delay, jitter and loss, which all dashboards share.
+//!
+//! Percentiles never come from buckets, which would show every time from 20 to 50 ms as 35 ms. Loss
+//! comes from scheduled pings alone, because a silent host also gets retries.
+
+/// How many lines a graph of hosts or zones has at most.
+const MAX_LINES: u32 = 20;
+
+/// The series of some hosts during a window of time.
+#[derive(Clone, Copy)]
+pub struct Hosts {
+    /// Selects the hosts, such as `group="$group"`.
+    pub matchers: &'static str,
+    /// A range selector, such as `[5m]`.
+    pub window: &'static str,
+}
+
+impl Hosts {
+    /// Selects hosts during each step of a graph.
+    pub const fn per_step(matchers: &'static str) -> Self {
+        Self {
+            matchers,
+            window: "[$__interval]",
+        }
+    }
+
+    /// Returns the same hosts during another window.
+    pub const fn during(self, window: &'static str) -> Self {
+        Self { window, ..self }
+    }
+
+    fn samples(self, metric: &str) -> String {
+        format!(
+            "heartprobe_target_{metric}{{{}}}{}",
+            self.matchers, self.window
+        )
+    }
+
+    /// Leaves out hosts that were silent throughout, or dead or unknown when the window began. Their
+    /// gauges keep the values of an older reply. A zombie (5) still answers.
+    fn if_answering(self, expression: &str) -> String {
+        let (missed, matchers) = (self.samples("missed"), self.matchers);
+        let state = if self.window == WHOLE_RANGE {
+            // A host that has returned must keep its rank.
+            format!("min_over_time({})", self.samples("state"))
+        } else {
+            let length = self.window.trim_matches(['[', ']']);
+            format!("heartprobe_target_state{{{matchers}}} offset {length}")
+        };
+        format!("({expression} unless min_over_time({missed}) > 0 unless {state} >= 4 != 5)")
+    }
+
+    /// Returns a quantile of the scraped round-trip times.
+    pub fn rtt(self, quantile: f64) -> String {
+        self.if_answering(&format!(
+            "quantile_over_time({quantile}, {})",
+            self.samples("rtt_seconds")
+        ))
+    }
+
+    /// Returns the mean of a gauge that comes from replies.
+    pub fn mean(self, metric: &str) -> String {
+        self.if_answering(&format!("avg_over_time({})", self.samples(metric)))
+    }
+
+    /// Returns the fraction of scheduled pings that were missed.
+    pub fn loss(self) -> String {
+        self.fraction("scheduled_pings_missed_total", "scheduled_pings_total")
+    }
+
+    /// Returns the growth of one counter as a fraction of another's.
+    pub fn fraction(self, part: &str, whole: &str) -> String {
+        format!(
+            "(rate({}) / (rate({}) > 0))",
+            self.samples(part),
+            self.samples(whole)
+        )
+    }
+}
+
+/// The whole range of a dashboard, which is the same window at every step.
+pub const WHOLE_RANGE: &str = "[$__range] @ end()";
+
+/// Returns the lines that rank highest over the [`WHOLE_RANGE`]. A plain `topk` would choose anew at
+/// each step. Of several monitors, the worst one counts.
+pub fn worst(labels: &str, lines: &str, rank: &str) -> String {
+    format!("max by ({labels}) ({lines}) and topk({MAX_LINES}, max by ({labels}) ({rank}))")
+}
+
+/// Returns a current gauge of the hosts that answer.
+pub fn of_answering(gauge: &str) -> String {
+    format!("{gauge} unless heartprobe_target_state >= 4 != 5")
+}
