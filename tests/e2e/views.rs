@@ -3,6 +3,7 @@
 mod accessibility;
 mod api;
 mod archive;
+mod calibration;
 pub mod dashboards;
 mod events;
 mod graphs;

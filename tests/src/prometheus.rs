@@ -97,6 +97,11 @@ impl<'net> Prometheus<'net> {
         self.get("query", query, "")
     }
 
+    /// Returns what a query gave at this time, s since the Unix epoch.
+    pub fn ask_at(&self, time: f64, query: &str) -> Result<Vec<Value>, String> {
+        self.get("query", query, &format!("&time={time:.3}"))
+    }
+
     /// Returns what a query gave in each second of the time before now.
     pub fn ask_since(&self, before: Duration, query: &str) -> Result<Vec<Value>, String> {
         let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();

@@ -51,6 +51,7 @@ const FIRST: &[&str] = &[
     "e2e paging::watchdog::",
     "e2e usage::demo::story",
     "e2e views::archive::",
+    "e2e views::calibration::",
     "e2e views::latency::",
     "e2e probing::loss::",
     "e2e cluster::one_history::",

@@ -1,0 +1,276 @@
+//! The true figures, from the delay line's log alone. Times are in seconds.
+//!
+//! The log cannot tell at which ping exactly a reader's window began, so each figure is a range: its
+//! lowest and its highest value over all windows that are possible.
+
+use std::{collections::BTreeMap, net::Ipv4Addr};
+
+use heartprobe_tests::delay_line::LoggedPing;
+
+use super::links::{self, LATE_AFTER, TIMEOUT};
+
+/// The lowest and the highest value that is possible.
+pub type Bounds = [f64; 2];
+
+/// When a reader took each of its samples.
+pub type Readings = [Bounds];
+
+/// So many missed pings in a row are an outage.
+const DEAD_AFTER: usize = 3;
+
+/// How long a ping may take to be judged.
+const JUDGED_WITHIN: f64 = TIMEOUT + 1.0;
+
+#[derive(Clone, Copy)]
+struct Ping {
+    time: f64,
+    rtt: Option<Bounds>,
+    is_in_outage: bool,
+}
+
+/// Which missed pings a loss counts.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Misses {
+    All,
+    /// Only those outside of outages. They are counted at the next reply.
+    WhileAlive,
+}
+
+impl Misses {
+    fn counted_within(self) -> f64 {
+        JUDGED_WITHIN + if self == Self::All { 0.0 } else { 2.0 }
+    }
+}
+
+#[derive(Default)]
+struct HostLog {
+    scheduled: Vec<Ping>,
+    /// When each timely reply left, and its round-trip time. Retries are among them.
+    replies: Vec<(f64, Bounds)>,
+}
+
+pub struct Truth(BTreeMap<Ipv4Addr, HostLog>);
+
+/// Returns the round-trip time from the wire, and from the monitor's stamp. They differ much only if
+/// the monitor lost its CPU in between.
+pub fn rtt(ping: &LoggedPing) -> Option<Bounds> {
+    ping.rtt
+        .map(|rtt| [rtt, rtt + ping.send_delay].map(|rtt| rtt.as_secs_f64()))
+}
+
+fn union(all: impl Iterator<Item = Bounds>) -> Option<Bounds> {
+    all.reduce(|one, other| [one[0].min(other[0]), one[1].max(other[1])])
+}
+
+/// Returns the times up to which a reading may have covered the pings.
+fn edges([earliest, latest]: Bounds, lag: f64) -> impl Iterator<Item = f64> {
+    let steps = ((latest - earliest + lag) * 10.0) as u32;
+    (0..=steps).map(move |step| latest - f64::from(step) / 10.0)
+}
+
+fn loss<'a>(pings: impl Iterator<Item = &'a Ping>) -> Option<Bounds> {
+    let (lost, all) = pings.fold((0, 0), |(lost, all), ping| {
+        (lost + u32::from(ping.rtt.is_none()), all + 1)
+    });
+    (all > 0).then(|| [f64::from(lost) / f64::from(all); 2])
+}
+
+impl HostLog {
+    fn new(log: &[&LoggedPing]) -> Self {
+        let timely = |ping: &&LoggedPing| rtt(ping).filter(|rtt| rtt[1] <= TIMEOUT);
+        let rounds = log.chunk_by(|one, next| one.arrival.round == next.arrival.round);
+        let mut scheduled: Vec<_> = rounds
+            .map(|round| Ping {
+                time: round[0].time.as_secs_f64(),
+                rtt: union(round.iter().filter_map(timely)),
+                is_in_outage: false,
+            })
+            .collect();
+        let runs = scheduled.chunk_by_mut(|one, next| one.rtt.is_none() && next.rtt.is_none());
+        for ping in runs.filter(|run| run.len() >= DEAD_AFTER).flatten() {
+            ping.is_in_outage = true;
+        }
+        let replies = log
+            .iter()
+            .filter_map(|ping| timely(ping).map(|rtt| (ping.time.as_secs_f64() + rtt[0], rtt)))
+            .collect();
+        Self { scheduled, replies }
+    }
+
+    /// Returns the scheduled pings before a time, the newest first.
+    fn before(&self, end: f64, misses: Misses) -> impl Iterator<Item = &Ping> {
+        let pings = self.scheduled.iter().rev();
+        pings.filter(move |ping| ping.time < end && (misses == Misses::All || !ping.is_in_outage))
+    }
+
+    /// Returns the round-trip time of the newest reply at a reading.
+    fn newest(&self, [earliest, latest]: Bounds, max_age: f64) -> Option<Bounds> {
+        let before = self
+            .replies
+            .iter()
+            .rfind(|(time, _)| *time < earliest - 0.2);
+        let since = before
+            .map_or(0.0, |(time, _)| *time)
+            .max(earliest - max_age);
+        let possible = self
+            .replies
+            .iter()
+            .filter(|(time, _)| (since..latest).contains(time));
+        union(possible.map(|(_, rtt)| *rtt))
+    }
+}
+
+impl Truth {
+    pub fn new(log: &[LoggedPing]) -> Self {
+        let of_host = |address| {
+            let pings: Vec<_> = log
+                .iter()
+                .filter(|ping| ping.arrival.host == address)
+                .collect();
+            (address, HostLog::new(&pings))
+        };
+        Self(
+            links::all_hosts()
+                .map(|host| of_host(host.address))
+                .collect(),
+        )
+    }
+
+    fn hosts(&self, scope: &str) -> Vec<&HostLog> {
+        links::hosts_of(scope)
+            .map(|host| &self.0[&host.address])
+            .collect()
+    }
+
+    /// Returns the ranks beside a quantile of the newest replies at these readings. Replies older than
+    /// `max_age` are left out.
+    pub fn quantile(
+        &self,
+        scope: &str,
+        readings: &Readings,
+        max_age: f64,
+        quantile: f64,
+    ) -> Option<Bounds> {
+        let hosts = self.hosts(scope).into_iter();
+        let rtts: Vec<_> = hosts
+            .flat_map(|host| {
+                readings
+                    .iter()
+                    .filter_map(move |&at| host.newest(at, max_age))
+            })
+            .collect();
+        let last = rtts.len().checked_sub(1)?;
+        let rank = quantile * last as f64;
+        let ranks = [
+            (rank as usize).saturating_sub(1),
+            (rank.ceil() as usize + 1).min(last),
+        ];
+        Some([0, 1].map(|side| {
+            let mut times: Vec<_> = rtts.iter().map(|rtt| rtt[side]).collect();
+            times.sort_by(f64::total_cmp);
+            times[ranks[side]]
+        }))
+    }
+
+    /// Returns the loss between two readings.
+    pub fn loss(&self, scope: &str, [first, last]: [Bounds; 2], misses: Misses) -> Option<Bounds> {
+        let (hosts, lag) = (self.hosts(scope), misses.counted_within());
+        let windows =
+            edges(first, lag).flat_map(|start| edges(last, lag).map(move |end| (start, end)));
+        union(windows.filter_map(|(start, end)| {
+            loss(
+                hosts
+                    .iter()
+                    .flat_map(|host| host.before(end, misses))
+                    .filter(|ping| ping.time >= start),
+            )
+        }))
+    }
+
+    /// Returns the loss of a host's last 60 pings.
+    pub fn recent_loss(&self, host: &str, at: Bounds) -> Option<Bounds> {
+        let (host, misses) = (self.hosts(host)[0], Misses::WhileAlive);
+        union(
+            edges(at, misses.counted_within())
+                .filter_map(|end| loss(host.before(end, misses).take(60))),
+        )
+    }
+
+    /// Returns the jitter of a host's last 90 pings.
+    pub fn jitter(&self, host: &str, at: Bounds) -> Option<Bounds> {
+        let host = self.hosts(host)[0];
+        union(edges(at, JUDGED_WITHIN).filter_map(|end| {
+            let rtts: Vec<_> = host
+                .before(end, Misses::All)
+                .take(90)
+                .filter_map(|ping| ping.rtt)
+                .collect();
+            let sums = rtts
+                .array_windows()
+                .fold([0.0; 2], |[low, high], [one, next]| {
+                    let gap = (one[0] - next[1]).max(next[0] - one[1]).max(0.0);
+                    [low + gap, high + (one[1] - next[0]).max(next[1] - one[0])]
+                });
+            (rtts.len() > 1).then(|| sums.map(|sum| sum / (rtts.len() - 1) as f64))
+        }))
+    }
+
+    /// Returns whether a host has just missed a ping, so that it may have no current figures.
+    pub fn is_silent(&self, host: &str, [earliest, latest]: Bounds) -> bool {
+        let pings = self.hosts(host)[0].before(latest, Misses::All);
+        pings
+            .take_while(|ping| ping.time > earliest - 5.0)
+            .any(|ping| ping.rtt.is_none())
+    }
+
+    /// Returns the times of a host's pings during outages.
+    pub fn outage_times(&self, host: &str) -> Vec<f64> {
+        let pings = self.hosts(host)[0].scheduled.iter();
+        pings
+            .filter(|ping| ping.is_in_outage)
+            .map(|ping| ping.time)
+            .collect()
+    }
+
+    /// Returns for how long a host was in outages during a period.
+    pub fn downtime(&self, host: &str, [start, end]: Bounds) -> f64 {
+        let pairs = self.hosts(host)[0]
+            .scheduled
+            .array_windows()
+            .filter(|[ping, _]| ping.is_in_outage);
+        pairs
+            .map(|[ping, next]| next.time.clamp(start, end) - ping.time.clamp(start, end))
+            .sum()
+    }
+
+    /// Counts the replies between two readings whose round-trip time lies in a range. Replies to
+    /// retries count only for the upper bound: a measurement need not have them.
+    pub fn replies(&self, scope: &str, [first, last]: [Bounds; 2], [min, max]: Bounds) -> Bounds {
+        let (hosts, margin) = (self.hosts(scope), super::DELAY.absolute);
+        let sure = hosts
+            .iter()
+            .flat_map(|host| &host.scheduled)
+            .filter(|ping| {
+                (first[1]..last[0] - JUDGED_WITHIN).contains(&ping.time)
+                    && ping
+                        .rtt
+                        .is_some_and(|[low, high]| low > min && high + margin <= max)
+            });
+        let possible =
+            hosts
+                .iter()
+                .flat_map(|host| &host.replies)
+                .filter(|&&(time, [low, high])| {
+                    (first[0] - JUDGED_WITHIN..last[1]).contains(&time)
+                        && high + margin > min
+                        && low <= max
+                });
+        [sure.count() as f64, possible.count() as f64]
+    }
+
+    /// Returns the fraction of late replies between two readings.
+    pub fn late(&self, scope: &str, window: [Bounds; 2]) -> Option<Bounds> {
+        let [late, all] = [LATE_AFTER, 0.0].map(|min| self.replies(scope, window, [min, TIMEOUT]));
+        (all[0] > 0.0).then(|| [late[0] / all[1], (late[1] / all[0]).min(1.0)])
+    }
+}
