@@ -151,7 +151,7 @@ function row(graph, report) {
         'li',
         {},
         element('div', { className: 'site-figures' }, element('a', { href }, nameOf(graph)), moment(graph, report), overall(graph)),
-        element('a', { className: 'site-plot', href, ariaLabel: `Large graph of ${nameOf(graph)}`, tabIndex: -1 }),
+        element('a', { className: 'site-plot', href, ariaHidden: true, tabIndex: -1 }),
         element('div', { className: 'racks' }),
     );
 }
