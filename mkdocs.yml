@@ -5,6 +5,7 @@ theme:
   name: readthedocs
   # It would load a script from another server.
   highlightjs: false
+extra_css: [site.css]
 hooks: [xtask/mkdocs_hooks.py]
 
 # A broken link, or a document that is missing below, fails the build.
