@@ -72,7 +72,7 @@ pub use self::{
     index::Index,
     labels::{LabelSet, LabelSets},
     namesakes::AmbiguousName,
-    parents::is_own_parent,
+    parents::{ParentState, is_own_parent},
     part::{GroupDigest, Part},
     patch::{FleetPatch, PatchLimits},
     plan::{Stage, plan},

@@ -16,7 +16,51 @@ type Parents = Box<[Option<TargetIndex>]>;
 /// The parents of each class, computed on first use.
 pub(super) type ParentsOfClasses = OnceLock<Vec<Parents>>;
 
+/// How many levels of ancestors can cut a host off.
+const MAX_LEVELS: u32 = 17;
+
+/// What is known of a parent itself, whatever its own parents do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ParentState {
+    /// The parent counts as alive.
+    Alive,
+    /// The parent is down only if it is cut off itself.
+    Unknown,
+    /// The parent is dead, or silent in an announced restart.
+    Down,
+}
+
 impl Fleet {
+    /// Returns the ancestor that cuts off the hosts of a class: each of their parents is down, or
+    /// is cut off itself. The prober, incidents, windows and the history all use this definition.
+    pub fn cut_off_by(
+        &self,
+        class: ClassIndex,
+        state: &dyn Fn(TargetIndex) -> ParentState,
+    ) -> Option<TargetIndex> {
+        self.cut_off_within(MAX_LEVELS, class, state)
+    }
+
+    fn cut_off_within(
+        &self,
+        levels: u32,
+        class: ClassIndex,
+        state: &dyn Fn(TargetIndex) -> ParentState,
+    ) -> Option<TargetIndex> {
+        let (levels, mut first) = (levels.checked_sub(1)?, None);
+        for &parent in self.parents(class) {
+            let parent = parent?;
+            first.get_or_insert(match state(parent) {
+                ParentState::Alive => return None,
+                ParentState::Unknown => {
+                    self.cut_off_within(levels, self.target(parent)?.class, state)?
+                }
+                ParentState::Down => parent,
+            });
+        }
+        first
+    }
+
     /// Returns the parents of a class's targets, with `None` for each parent that is not in the fleet.
     pub fn parents(&self, class: ClassIndex) -> &[Option<TargetIndex>] {
         let parents = self.index.parents.get_or_init(|| {

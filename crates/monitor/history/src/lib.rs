@@ -56,7 +56,6 @@ pub use self::{
     copies::add_copied_incidents,
     names::TargetNumbers,
     outline::HistoryOutline,
-    parents::dead_parent,
     record::PastEvent,
     recorder::History,
     roster::keep_roster,

@@ -3,12 +3,11 @@
 //! A vote does not say why it is `unknown`, and a host's observers need not observe its parents. So only the verdicts on the whole
 //! fleet give every monitor the same answer.
 
-use std::{collections::HashMap, sync::Arc};
+use std::collections::HashMap;
 
 use heartprobe_fleet::{Fleet, TargetId};
 use heartprobe_live::{events::Subject, snapshot::Live};
 use heartprobe_verdicts::{cause::Cause, verdict::State};
-use probe_common::index::TargetIndex;
 
 use super::record::PastEvent;
 
@@ -18,25 +17,6 @@ const BACKDATED: u64 = 60_000;
 /// The shortest time between two checks of all unexplained hosts, ms. With many hosts, the rate of lookups is the limit.
 const CHECK_INTERVAL: u64 = 500;
 const CHECKS_PER_MS: u64 = 100;
-
-/// Returns the name of a dead target that cuts a host off; `None` unless all of the host's parents are dead or cut off themselves.
-pub fn dead_parent(
-    fleet: &Fleet,
-    host: TargetIndex,
-    state: &dyn Fn(TargetIndex) -> State,
-) -> Option<Arc<str>> {
-    let mut first = None;
-    for &parent in fleet.parents(fleet.target(host)?.class) {
-        let parent = parent?;
-        let dead = match state(parent) {
-            State::Dead => fleet.id_of(fleet.target(parent)?).target,
-            State::Unknown => dead_parent(fleet, parent, state)?,
-            _ => return None,
-        };
-        first.get_or_insert(dead);
-    }
-    first
-}
 
 /// Returns whether an event restates that a host is behind a dead parent. Such an event is
 /// backdated, so in a record it can follow the events of a later period.
@@ -96,9 +76,11 @@ impl UnexplainedHosts {
             else {
                 return false;
             };
-            let Some(parent) = dead_parent(&overview.fleet, host, &state) else {
+            let parent = overview.cut_off_by(host);
+            let Some(parent) = parent.and_then(|own| overview.fleet.target(own)) else {
                 return true;
             };
+            let parent = overview.fleet.id_of(parent).target;
             let time = if now < since + BACKDATED { since } else { now };
             let (subject, cause) = (Subject::Target(id.clone()), Cause::Behind(parent));
             events.push(PastEvent::new(

@@ -6,7 +6,7 @@ use std::{
     time::SystemTime,
 };
 
-use heartprobe_fleet::{Fleet, Service, Target};
+use heartprobe_fleet::{Fleet, ParentState, Service, Target};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::{cause::Cause, verdict::State};
 use probe_common::index::{ServiceIndex, TargetIndex};
@@ -162,17 +162,23 @@ impl Overview<'_> {
         }
     }
 
-    /// Returns whether a target is `unknown` because all of its parents are dead, or are behind dead ones themselves.
+    /// Returns whether a target is `unknown` because it is [cut off](Fleet::cut_off_by).
     pub fn is_behind_dead_parent(&self, index: TargetIndex) -> bool {
+        self.cut_off_by(index).is_some()
+    }
+
+    /// Returns the ancestor that [cuts off](Fleet::cut_off_by) an `unknown` target.
+    pub fn cut_off_by(&self, index: TargetIndex) -> Option<TargetIndex> {
         if self.verdict(index).state() != State::Unknown {
-            return false;
+            return None;
         }
-        let target = self.fleet.target(index);
-        let parents = target.map_or(&[][..], |target| self.fleet.parents(target.class));
-        let is_down = |parent: TargetIndex| {
-            self.verdict(parent).state() == State::Dead || self.is_behind_dead_parent(parent)
-        };
-        !parents.is_empty() && parents.iter().all(|parent| parent.is_some_and(is_down))
+        let class = self.fleet.target(index)?.class;
+        self.fleet
+            .cut_off_by(class, &|parent| self.parent_state(parent))
+    }
+
+    pub(crate) fn parent_state(&self, parent: TargetIndex) -> ParentState {
+        self.verdict(parent).of_parent(&self.fleet, parent)
     }
 
     /// Returns whether a target and all services on it are up. That ends maintenance with `--until-up`.

@@ -12,6 +12,7 @@ use std::{
 };
 
 use arc_swap::ArcSwap;
+use heartprobe_fleet::ParentState;
 use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::State;
 use probe_common::index::{ClassIndex, TargetIndex};
@@ -143,9 +144,19 @@ pub fn has_timed_window(overview: &Overview<'_>, parent: TargetIndex) -> bool {
 }
 
 /// Returns whether a parent is down during a timed window of its own.
-pub fn is_down_as_planned(overview: &Overview<'_>, parent: TargetIndex) -> bool {
-    (overview.verdict(parent).state() == State::Dead || overview.is_behind_dead_parent(parent))
+fn is_down_as_planned(overview: &Overview<'_>, parent: TargetIndex) -> bool {
+    (overview.parent_state(parent) == ParentState::Down || overview.is_behind_dead_parent(parent))
         && has_timed_window(overview, parent)
+}
+
+/// Returns whether each path to a class leads through a parent that is down as planned.
+pub fn is_cut_off_as_planned(overview: &Overview<'_>, class: ClassIndex) -> bool {
+    let state = |parent| match overview.parent_state(parent) {
+        _ if is_down_as_planned(overview, parent) => ParentState::Down,
+        ParentState::Unknown => ParentState::Unknown,
+        _ => ParentState::Alive,
+    };
+    overview.fleet.cut_off_by(class, &state).is_some()
 }
 
 /// The verdicts on the hosts behind a parent.

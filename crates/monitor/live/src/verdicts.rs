@@ -10,6 +10,7 @@ use std::{
     },
 };
 
+use heartprobe_fleet::{Fleet, ParentState};
 use heartprobe_rows::{marks::Marks, zeroed::Zeroed};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::{cause::Cause, verdict::State};
@@ -56,6 +57,22 @@ impl Verdict {
     /// Returns the cause without the name of a service.
     pub fn bare_cause(self) -> Cause {
         self.cause(|_| Arc::default())
+    }
+
+    /// Returns what this verdict on a `parent` means for [`Fleet::cut_off_by`].
+    pub fn of_parent(self, fleet: &Fleet, parent: TargetIndex) -> ParentState {
+        let restarts = || match self.bare_cause() {
+            Cause::RestartAnnounced => true,
+            // Only the observers of a host hear its agent announce a restart.
+            Cause::ReachableFrom(0, _) => fleet.services_of(parent).next().is_some(),
+            _ => false,
+        };
+        match self.state() {
+            State::Dead => ParentState::Down,
+            State::Critical if restarts() => ParentState::Down,
+            State::Unknown => ParentState::Unknown,
+            _ => ParentState::Alive,
+        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use heartprobe_fleet::ParentState;
 use heartprobe_time::{Moment, nanos};
 use heartprobe_verdicts::{
     session::{Silence, SilenceLimits},
@@ -11,11 +12,8 @@ use probe_common::index::{ClassIndex, TargetIndex};
 
 use super::{GRACE, IDLE, JUDGE_DELAY, Prober};
 
-/// Maximum number of levels of ancestors that are checked.
-const MOST_LEVELS: u32 = 16;
-
 /// How silent a parent is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ParentSilence {
     /// It answers.
     None,
@@ -36,7 +34,7 @@ impl Prober {
     ) -> Option<Outcome> {
         let before = self.observed.target_states.get(target);
         let dead_after = self.fleet.classes[class.get()].policy.dead_after;
-        match self.silence_of_parents(class, MOST_LEVELS) {
+        match self.silence_of_parents(class) {
             ParentSilence::Missed if before.missed + 1 >= dead_after => None,
             ParentSilence::None | ParentSilence::Missed => Some(Outcome::Missed),
             ParentSilence::Dead => {
@@ -66,20 +64,9 @@ impl Prober {
     }
 
     /// Returns the name of the dead target that hides those of this class, if all of their parents are dead or hidden.
-    pub(super) fn dead_parent(&self, mut class: ClassIndex) -> Option<Arc<str>> {
-        let mut dead = None;
-        for _ in 0..MOST_LEVELS {
-            if self.silence_of_parents(class, MOST_LEVELS) != ParentSilence::Dead {
-                break;
-            }
-            let parent = self.fleet.parents(class).first().copied().flatten()?;
-            dead = Some(parent);
-            if self.observed.target_states.opinion(parent).state == State::Dead {
-                break;
-            }
-            class = self.observed.table.rows()[parent].class();
-        }
-        let dead = self.fleet.target(dead?)?;
+    pub(super) fn dead_parent(&self, class: ClassIndex) -> Option<Arc<str>> {
+        let state = |parent| self.parent_state(parent, ParentState::Unknown);
+        let dead = self.fleet.target(self.fleet.cut_off_by(class, &state)?)?;
         Some(self.fleet.id_of(dead).target)
     }
 
@@ -109,7 +96,7 @@ impl Prober {
         let answers = self.fleet.classes[class.get()].pinged
             && pings.state.is_up()
             && now.since(answered) <= self.time_to_notice(host);
-        let known = match self.silence_of_parents(class, MOST_LEVELS) {
+        let known = match self.silence_of_parents(class) {
             ParentSilence::Dead if !answers => return None,
             ParentSilence::Dead | ParentSilence::Missed => silence.counted + nanos(IDLE),
             ParentSilence::None => {
@@ -137,23 +124,29 @@ impl Prober {
     }
 
     /// Returns the silence of the parent that is the least silent.
-    fn silence_of_parents(&self, class: ClassIndex, levels: u32) -> ParentSilence {
-        let parents = self.fleet.parents(class).iter();
-        let silences = parents.map(|parent| match parent {
-            Some(parent) => self.silence_of(*parent, levels),
-            None => ParentSilence::None,
-        });
-        silences.min().unwrap_or(ParentSilence::None)
+    fn silence_of_parents(&self, class: ClassIndex) -> ParentSilence {
+        let is_cut_off = |if_missed| {
+            let state = |parent| self.parent_state(parent, if_missed);
+            self.fleet.cut_off_by(class, &state).is_some()
+        };
+        if !is_cut_off(ParentState::Down) {
+            ParentSilence::None
+        } else if is_cut_off(ParentState::Unknown) {
+            ParentSilence::Dead
+        } else {
+            ParentSilence::Missed
+        }
     }
 
-    fn silence_of(&self, parent: TargetIndex, levels: u32) -> ParentSilence {
+    /// A parent that is silent, but not dead yet, gets the state `if_missed`.
+    fn parent_state(&self, parent: TargetIndex, if_missed: ParentState) -> ParentState {
         let class_index = self.observed.table.rows()[parent].class();
         let class = &self.fleet.classes[class_index.get()];
         let dead_after = class.policy.dead_after;
         let states = &self.observed.target_states;
         let (pings, opinion) = (states.get(parent), states.opinion(parent));
         if opinion.state == State::Dead {
-            return ParentSilence::Dead;
+            return ParentState::Down;
         }
         let is_silent = if class.pinged {
             pings.missed > 0
@@ -165,20 +158,16 @@ impl Prober {
             || opinion.beats == Some(true)
             || self.follow_ups.witnesses.prove_life(parent, dead_after);
         if is_alive || !is_silent && opinion.state != State::Unknown {
-            return ParentSilence::None;
+            return ParentState::Alive;
         }
         // An announced restart is all that keeps the parent from being dead.
         if pings.missed >= dead_after {
-            return ParentSilence::Dead;
+            return ParentState::Down;
         }
-        let own = if is_silent {
-            ParentSilence::Missed
+        if is_silent {
+            if_missed
         } else {
-            ParentSilence::None
-        };
-        match levels.checked_sub(1) {
-            Some(levels) => own.max(self.silence_of_parents(class_index, levels)),
-            None => own,
+            ParentState::Unknown
         }
     }
 }

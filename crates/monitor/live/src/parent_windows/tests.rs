@@ -113,3 +113,25 @@ fn slowest_host_behind_the_parent_decides_how_long_a_cut_takes_to_show() {
     assert_eq!(covered(&live, 1, "A", "a"), "");
     assert_eq!(ParentWindows::of(&live.overview()).detection.as_secs(), 121);
 }
+
+#[test]
+fn parent_that_announces_its_restart_cuts_hosts_off_like_a_dead_one() {
+    for (cause, expected) in [
+        (Cause::RestartAnnounced, true),
+        (Cause::Missed(2), false),
+        (Cause::KnownAlive, false),
+    ] {
+        let (live, [switch, host]) = (with_windows("A"), [1, 3].map(TargetIndex));
+        assert_eq!(covered(&live, 1, "", "ab"), "");
+        let verdict = Verdict::new(State::Critical, &cause, Moment(0));
+        live.published.verdicts.set(switch, verdict);
+        let (overview, now) = (live.overview(), Moment(2_000_000_000));
+        live.extensions.board::<CutBoard>().update(&overview, now);
+        assert_eq!(overview.is_behind_dead_parent(host), expected, "{cause}");
+        assert_eq!(
+            ParentWindows::of(&overview).cover(&overview, host),
+            expected,
+            "{cause}"
+        );
+    }
+}

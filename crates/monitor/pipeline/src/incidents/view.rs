@@ -8,7 +8,7 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
-use heartprobe_cluster::outages::OutageBoard;
+use heartprobe_cluster::{faults::UNWATCHED_AFTER, outages::OutageBoard};
 use heartprobe_fleet::{Class, Fleet};
 use heartprobe_incidents::{
     Domains, Finding, FleetView, HostCondition, IncidentKind, Measurement, MeshFindings,
@@ -17,12 +17,12 @@ use heartprobe_incidents::{
 use heartprobe_live::{
     maintenance::{MaintenanceWindows, window_of_host},
     overview::Overview,
-    parent_windows::{ParentWindows, is_down_as_planned},
+    parent_windows::{ParentWindows, is_cut_off_as_planned},
     snapshot::Live,
     verdicts::Verdict,
 };
 use heartprobe_verdicts::{cause::Cause, verdict::State};
-use probe_common::index::TargetIndex;
+use probe_common::index::{ClassIndex, TargetIndex};
 
 use super::{
     changes::{ChangeFinder, with_ailing_services},
@@ -55,15 +55,6 @@ pub struct LiveView<'a> {
     /// A restored verdict is older than that, but was not confirmed meanwhile.
     uptime: Duration,
     pub has_older_peer: bool,
-}
-
-/// Why a host cannot be reached through its parents.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Cut {
-    /// It can.
-    None,
-    Outage,
-    Maintenance,
 }
 
 impl<'a> LiveView<'a> {
@@ -115,23 +106,18 @@ impl<'a> LiveView<'a> {
         self.overview.own.age(verdict.since()).min(self.uptime)
     }
 
-    fn cut(&self, host: TargetIndex) -> Cut {
-        let fleet = &self.overview.fleet;
-        let parents = fleet
-            .target(host)
-            .map_or(&[][..], |target| fleet.parents(target.class));
-        let cut_by = |parent: &Option<TargetIndex>| {
-            let Some(parent) = *parent else {
-                return Cut::None;
-            };
-            match self.overview.verdict(parent).state() {
-                _ if is_down_as_planned(&self.overview, parent) => Cut::Maintenance,
-                State::Dead => Cut::Outage,
-                State::Unknown => self.cut(parent),
-                _ => Cut::None,
-            }
-        };
-        parents.iter().map(cut_by).min().unwrap_or(Cut::None)
+    /// Returns how long the hosts of a class wait before they count as down behind `parent`.
+    fn wait_behind(&self, parent: TargetIndex, class: ClassIndex) -> Duration {
+        let mut wait = Duration::ZERO;
+        if self.overview.verdict(parent).state() != State::Dead {
+            // A quick restart that the parent has announced needs no page.
+            wait = UNWATCHED_AFTER;
+        }
+        if is_cut_off_as_planned(&self.overview, class) {
+            // The next pings show whether most of the parent's hosts are silent.
+            wait = wait.max(self.parent_windows.detection);
+        }
+        wait
     }
 
     fn unwatched(&self, cause: &str, verdict: Verdict) -> HostCondition {
@@ -307,17 +293,14 @@ impl FleetView for LiveView<'_> {
         let of = |kind, verdict| HostCondition::Symptom(self.symptom(kind, verdict));
         match verdict.state() {
             State::Dead => of(IncidentKind::Down, Some(verdict)),
-            State::Unknown => match (self.cut(host), verdict.bare_cause()) {
-                // The next pings show whether its neighbours are cut off too.
-                (Cut::Maintenance, _) if self.age(verdict) < self.parent_windows.detection => {
+            State::Unknown => match (self.overview.cut_off_by(host), verdict.bare_cause()) {
+                (Some(parent), _) if self.age(verdict) < self.wait_behind(parent, target.class) => {
                     HostCondition::Silent
                 }
                 _ if target.address.is_none() && fleet.class_of(target).needs_address() => {
                     self.unwatched(Symptom::UNRESOLVED, verdict)
                 }
-                (Cut::Outage | Cut::Maintenance, _) | (_, Cause::MassFailure(_)) => {
-                    of(IncidentKind::Down, Some(verdict))
-                }
+                (Some(_), _) | (_, Cause::MassFailure(_)) => of(IncidentKind::Down, Some(verdict)),
                 // The others know the host by another name, and page for it.
                 (_, Cause::TooFewJudge(..))
                     if target

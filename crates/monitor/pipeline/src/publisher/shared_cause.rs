@@ -1,6 +1,5 @@
 //! The causes of events about the whole fleet, which the history keeps. A verdict alone has no room for names and paths.
 
-use heartprobe_history::dead_parent;
 use heartprobe_live::{shared_fleet::JudgedFleet, verdicts::Verdict};
 use heartprobe_os::clock;
 use heartprobe_verdicts::{cause::Cause, verdict::State};
@@ -26,11 +25,13 @@ impl Publisher {
         if matches!(state, State::Up | State::Pending) {
             return cause;
         }
+        let parent_state = |parent| judged.verdicts.get(parent).of_parent(fleet, parent);
         if state == State::Unknown
-            && let Some(parent) =
-                dead_parent(fleet, index, &|parent| judged.verdicts.get(parent).state())
+            && let Some(host) = fleet.target(index)
+            && let Some(parent) = fleet.cut_off_by(host.class, &parent_state)
+            && let Some(parent) = fleet.target(parent)
         {
-            return Cause::Behind(parent);
+            return Cause::Behind(fleet.id_of(parent).target);
         }
         let row = fleet
             .target(index)
