@@ -8,7 +8,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    time::Duration,
+    time::{Duration, SystemTime},
 };
 
 use arc_swap::ArcSwap;
@@ -162,17 +162,27 @@ pub fn is_cut_off_as_planned(overview: &Overview<'_>, class: ClassIndex) -> bool
 /// The verdicts on the hosts behind a parent.
 #[derive(Clone, Default)]
 struct Tally {
-    silent_since: Vec<Moment>,
+    silent: Vec<(Moment, TargetIndex)>,
     others: usize,
 }
 
 impl Tally {
-    /// Hosts that fell silent long before the last one, such as unused addresses, do not count.
-    fn is_mostly_silent(&self) -> bool {
-        let silent = self.silent_since.iter().copied();
-        let last = silent.clone().max();
-        self.others == 0
-            || silent.filter(|&since| Some(since + GRACE) >= last).count() > self.others
+    /// Returns whether more hosts fell silent together than still answer. If another host has fallen
+    /// silent since, they count only if they stopped answering after the window `began`. Otherwise
+    /// unused addresses would hide each death behind a parent that ignores pings.
+    fn is_mostly_silent(mut self, overview: &Overview<'_>, began: SystemTime) -> bool {
+        let times = self.silent.iter().map(|&(since, _)| since);
+        let last = times.clone().max();
+        if self.others == 0 || times.filter(|&at| Some(at + GRACE) >= last).count() > self.others {
+            return true;
+        }
+        self.silent.retain(|&(since, host)| {
+            overview.time(since) >= began
+                && (overview.reading(host)).is_none_or(|own| !own.class.pinged || own.pongs() > 0)
+        });
+        self.silent.sort_unstable();
+        let mut majorities = self.silent.windows(self.others + 1);
+        majorities.any(|hosts| hosts[0].0 + GRACE >= hosts[self.others].0)
     }
 }
 
@@ -198,7 +208,7 @@ fn cutting_parents(overview: &Overview<'_>) -> (Vec<TargetIndex>, Duration) {
             // Its own window explains its silence.
             State::Critical | State::Unknown
                 if window_of_host(&overview.maintenance, host).is_some() => {}
-            State::Critical | State::Unknown => tally.silent_since.push(verdict.since()),
+            State::Critical | State::Unknown => tally.silent.push((verdict.since(), host)),
             _ => tally.others += usize::from(fleet.judges(host)),
         }
     }
@@ -206,14 +216,17 @@ fn cutting_parents(overview: &Overview<'_>) -> (Vec<TargetIndex>, Duration) {
     for ((parents, own), class) in blocked.iter().zip(by_class).zip(&fleet.classes) {
         for &parent in parents {
             let tally = by_parent.entry(parent).or_default();
-            tally.silent_since.extend(&own.silent_since);
+            tally.silent.extend(&own.silent);
             tally.others += own.others;
             let pings = u32::from(class.policy.critical_after).max(2);
             detection = detection.max(class.time_to_miss(pings));
         }
     }
-    by_parent.retain(|_, tally| tally.is_mostly_silent());
-    (by_parent.into_keys().collect(), detection)
+    let cutting = by_parent.into_iter().filter_map(|(parent, tally)| {
+        let began = overview.maintenance.get(&parent)?.since;
+        tally.is_mostly_silent(overview, began).then_some(parent)
+    });
+    (cutting.collect(), detection)
 }
 
 /// Returns the ancestors of a class that are down as planned, unless a path leads around them.

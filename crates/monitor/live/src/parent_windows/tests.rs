@@ -135,3 +135,30 @@ fn parent_that_announces_its_restart_cuts_hosts_off_like_a_dead_one() {
         );
     }
 }
+
+#[test]
+fn late_host_ends_no_cover_unless_the_others_never_answered() {
+    for (pongs, expected) in [(1, "ABabcdx"), (0, "")] {
+        let live = with_windows("R");
+        for row in live.observed.table.rows() {
+            row.set_received(pongs);
+        }
+        assert_eq!(covered(&live, 1, "R", "ABabcd"), "ABabcd");
+        assert_eq!(covered(&live, 120, "R", "ABabcdx"), expected);
+        assert_eq!(covered(&live, 300, "R", "ABabcdx"), expected);
+    }
+}
+
+#[test]
+fn hosts_that_die_one_by_one_prove_no_cut() {
+    let live = with_windows("R");
+    for row in live.observed.table.rows() {
+        row.set_received(1);
+    }
+    for count in 1..=7 {
+        assert_eq!(
+            covered(&live, 100 * count as u64, "R", &"ABabcdx"[..count]),
+            ""
+        );
+    }
+}
