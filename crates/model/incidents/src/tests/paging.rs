@@ -99,6 +99,30 @@ fn page_of_a_backoff_first_names_the_host_that_stayed_down() {
 }
 
 #[test]
+fn page_of_a_patch_night_names_the_stuck_host_first_and_last() {
+    let mut trial = Trial::new(&changed(&fleet(200, false), |fleet| {
+        fleet.classes[0].incident_after = Duration::from_mins(5);
+        fleet.classes[0].shared_incident_after = Duration::from_mins(5);
+    }));
+    for batch in 0..4 {
+        let hosts = (batch..200).step_by(10);
+        trial.fail(hosts, None, MINUTE + 92 * u64::from(batch), Some(80));
+    }
+    trial.kill([199], MINUTE);
+    let pages = trial.run_until(MINUTE + 4 * 92).pages();
+    assert!(
+        pages.len() == 1 && pages[0].contains("namely 199, "),
+        "{pages:#?}"
+    );
+    let open = trial.replay.open();
+    assert!(
+        open.iter()
+            .any(|own| own.summary.ends_with("; remaining: 199")),
+        "{open:#?}"
+    );
+}
+
+#[test]
 fn crash_loop_pages_once() {
     for (hosts, expected) in [
         (&LDAP[..], "1 half group=ldap"),

@@ -119,7 +119,7 @@ impl Stages {
         // 5. Life cycle.
         self.findings.step(step, &mut self.ledger);
         self.paths.step(step, &mut self.ledger, &self.clocks);
-        self.ledger.publish(step.time)
+        self.ledger.publish(step)
     }
 
     fn update_due(&mut self, step: &Step<'_>, hosts: &[TargetIndex]) {

@@ -227,25 +227,39 @@ fn cause(facts: &Facts<'_>, decision: &Decision, total: u32) -> Option<String> {
     })
 }
 
-/// Names the hosts that are news, and among them first those that may wait the least.
+/// Names the hosts that are news, and among them first those whose wait ends first. With equal
+/// settings, these have been down the longest.
 fn names(facts: &Facts<'_>, decision: &Decision) -> String {
+    /// Hosts that fail together get their verdicts within this time, and stay in the listed order.
+    const TOGETHER: Duration = Duration::from_secs(10);
     let fleet = facts.fleet;
     let mut targets: Vec<_> = decision
         .hosts
         .iter()
         .filter_map(|&host| Some((host, fleet.target(host)?)))
         .collect();
-    targets.sort_by_cached_key(|&(host, target)| {
+    let rank = |host, target| {
         let class = fleet.class_of(target);
         // The host that stayed down must not be lost among those that are rebooting.
-        let deadline = (decision.rule == Rule::Backoff)
-            .then(|| Some(facts.deadlines.deadline(facts.known, host)?.0));
-        let deadline = deadline.flatten().unwrap_or(Duration::MAX);
+        let wait = class.incident_after + class.incident_backoff;
+        let end = facts
+            .clocks
+            .get(host)
+            .and_then(|own| own.clock().reaches(wait));
         let is_news = facts.waiting.get(host).is_some();
+        // The clock of a host that is only silent is about to start.
+        (Reverse(is_news), end.unwrap_or(facts.clock + wait))
+    };
+    let first = targets
+        .iter()
+        .map(|&(host, target)| rank(host, target))
+        .min();
+    let (_, first_end) = first.unwrap_or_default();
+    targets.sort_by_cached_key(|&(host, target)| {
+        let (news, end) = rank(host, target);
         (
-            Reverse(is_news),
-            deadline,
-            class.incident_after + class.incident_backoff,
+            news,
+            end.saturating_sub(first_end).as_secs() / TOGETHER.as_secs(),
         )
     });
     let name = |at: usize| match targets.get(at) {

@@ -114,7 +114,7 @@ pub fn open_unwatched(step: &Step<'_>, ledger: &mut Ledger) -> Changes {
         waiting: &mut HashMap::new(),
     };
     run.open_new(vec![finding]);
-    ledger.publish(step.time)
+    ledger.publish(step)
 }
 
 /// Updates the open incidents of findings. Returns the keys of their members, each with its highest

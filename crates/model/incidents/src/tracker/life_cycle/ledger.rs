@@ -6,15 +6,16 @@ use std::{
     time::Duration,
 };
 
+use heartprobe_fleet::Fleet;
 use probe_common::index::TargetIndex;
 
 use super::recovery;
 use crate::{
     Headline, Incident, Milestone, Pattern,
-    text::Locale,
+    text::{self, Locale},
     tracker::{
         grouping::{Placement, limit},
-        thresholds::{CATCH_UP, FOLLOWER_DELAY, MAX_VERDICT_WAIT},
+        thresholds::{CATCH_UP, FOLLOWER_DELAY, MAX_NAMES, MAX_VERDICT_WAIT},
         values::{Changes, Clock, OpenIncident, Role, START, Step, Times},
     },
 };
@@ -253,10 +254,12 @@ impl Ledger {
     }
 
     /// Updates what readers see, and ends the incidents that have no members left.
-    pub fn publish(&mut self, time: u64) -> Changes {
+    pub fn publish(&mut self, step: &Step<'_>) -> Changes {
+        let time = step.time;
         let (mut opened, mut is_any_over) = (Vec::new(), false);
         for open in self.open.iter_mut().filter(|open| open.is_changed) {
             show_changes(open, self.clock, time, &self.locale);
+            name_remaining(Arc::make_mut(&mut open.incident), step.view.fleet());
             is_any_over |= open.is_over();
             if std::mem::take(&mut open.is_new) {
                 opened.push(open.incident.clone());
@@ -327,6 +330,22 @@ fn show_changes(open: &mut OpenIncident, clock: Clock, time: u64, locale: &Local
     incident.keys = keys.map(|member| member.key).collect();
     locale.describe(incident, &open.detail);
     (open.is_changed, open.shared) = (false, None);
+}
+
+/// Names the last few hosts of an outage that has shrunk.
+fn name_remaining(incident: &mut Incident, fleet: &Fleet) {
+    let is_few =
+        incident.affected < incident.peak && (1..=MAX_NAMES).contains(&incident.keys.len());
+    let name = |&key: &u64| Some(fleet.target(fleet.find_key(key)?)?.label().to_string());
+    if is_few
+        && incident.headline.is_outage_of_hosts()
+        && let Some(mut names) = incident.keys.iter().map(name).collect::<Option<Vec<_>>>()
+    {
+        // The monitors of a cluster number hosts differently, but must write the same text.
+        names.sort_unstable();
+        let names = text::names(names.into_iter(), MAX_NAMES);
+        incident.summary = format!("{}; remaining: {names}", incident.summary);
+    }
 }
 
 fn close(mut open: OpenIncident, time: u64, locale: &Locale) -> Arc<Incident> {
