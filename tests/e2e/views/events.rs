@@ -1,6 +1,11 @@
 //! What happened, and how available the hosts were: `heartprobe events` and `heartprobe report`, also after a restart.
 
-use std::{fs, time::Duration};
+use std::{
+    fs,
+    process::Command,
+    thread,
+    time::{Duration, Instant},
+};
 
 use heartprobe_tests::{
     config::{after, fleet},
@@ -8,6 +13,7 @@ use heartprobe_tests::{
     net::Net,
     peer::Host,
     process::{Process, poll},
+    racks::Racks,
     require_root,
 };
 use rustix::{
@@ -117,6 +123,50 @@ fn failing_disk_affects_only_the_history() {
         scrape.count("heartprobe_events_recorded_timestamp_seconds", &[]) > Some(0)
     });
     daemon.logged_once("events are not recorded");
+}
+
+#[test]
+fn outage_during_a_full_disk_never_counts_as_uptime() {
+    const RACK: &str = "198.19.0.0/25";
+    require_root!("unshare");
+    let (net, folder) = (Net::new(), folder());
+    let (racks, events) = (Racks::start(&net, 0, 0), folder.path().join("events"));
+    let events = events.display();
+    let mount =
+        format!("mkdir {events} && mount -t tmpfs -o size=64k none {events} && exec \"$0\" \"$@\"");
+    let mut program = Command::new("unshare");
+    program.args(["--mount", "sh", "-c", &mount]);
+    program.arg(heartprobe().get_program());
+    let config = format!("groups: [{{name: rack, probe: icmp, interval: 2s, targets: [{RACK}]}}]");
+    let started = Instant::now();
+    let daemon = Daemon::run_by_in(program, folder, &net.monitor, &config);
+    let until_recorded = |after| {
+        let metric = "heartprobe_events_recorded_timestamp_seconds";
+        let scrape = daemon.until("events are recorded", 4 * NOTED, |scrape| {
+            scrape.count(metric, &[]) > after
+        });
+        scrape.count(metric, &[])
+    };
+    daemon.until_targets(126, "up", 4 * NOTED);
+    until_recorded(Some(0));
+    let filler = format!("/proc/{}/root{events}/filler", daemon.id());
+    fs::write(&filler, vec![1; 64 << 10]).unwrap_err();
+
+    racks.kill(RACK);
+    daemon.until_targets(126, "dead", 4 * NOTED);
+    let dead = Instant::now();
+    daemon.until_logged("events are not recorded");
+    // The outage spans several attempts to write.
+    thread::sleep(2 * NOTED);
+    let (outage, recorded) = (dead.elapsed(), until_recorded(Some(0)));
+    racks.revive(RACK);
+    daemon.until_targets(126, "up", 4 * NOTED);
+    fs::remove_file(filler).unwrap();
+    until_recorded(recorded);
+
+    let total = daemon.json("report")["total"].take();
+    let uptime = Duration::from_secs_f64(total["up_seconds"].as_f64().unwrap()) / 126;
+    assert!(uptime + outage <= started.elapsed(), "{outage:?} {total}");
 }
 
 #[test]

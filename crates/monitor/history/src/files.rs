@@ -243,15 +243,23 @@ impl HistoryWriter {
         self.path = path(&self.folder, begun);
         self.file = open(&self.path)?;
         self.sizes = [start.len() as u64, 0];
+        // The last file must restate the open outages, so an empty one cannot stay.
         self.write(start)
+            .inspect_err(|_| drop(fs::remove_file(&self.path)))
     }
 
     /// Writes these records.
     ///
     /// # Errors
-    /// If the disk is full or fails. Then a part of them may be written: the writer has to be opened again.
+    /// If the disk is full or fails. Then the writer has to be opened again.
     pub fn write(&mut self, records: &[u8]) -> io::Result<()> {
-        self.file.write_all(records)?;
+        let complete = self.file.metadata()?.modified()?;
+        if let Err(error) = self.file.write_all(records) {
+            // Even a write that fails sets the modification time, which would close the gap.
+            let _ = self.file.set_len(self.sizes[1]);
+            let _ = self.file.set_modified(complete);
+            return Err(error);
+        }
         self.sizes[1] += records.len() as u64;
         Ok(())
     }

@@ -86,7 +86,7 @@ pub struct HistoryBoard {
     /// When each target of the last recorded fleet joined it.
     membership: ArcSwap<Membership>,
     clock: HistoryClock,
-    /// Whether this run has recorded its start.
+    /// Whether this run has recorded its start, and the disk has not failed since.
     has_begun: AtomicBool,
     /// When the last run stopped recording, ms since the Unix epoch; 0 if there was none.
     last_run_end: AtomicU64,

@@ -164,6 +164,7 @@ impl Recorder {
         }
         let mut is_logged = false;
         while let Err(error) = self.record(&mut is_logged).await {
+            self.board.has_begun.store(false, Relaxed);
             let folder = self.folder.path.display();
             self.set_fault(Some(format!("cannot record events in {folder}: {error}")));
             if !std::mem::replace(&mut is_logged, true) {
