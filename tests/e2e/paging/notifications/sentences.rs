@@ -113,7 +113,11 @@ fn page_shows_a_dead_site_with_one_count_for_all_owners() {
 
     // The offered command works as it is.
     browser.click("#headlines a");
-    shows(&browser, ".command code", "^heartprobe maintenance add");
+    shows(
+        &browser,
+        ".command code",
+        "^heartprobe maintenance add .* --until-up",
+    );
     browser.click(".command button");
     let command = browser.run("return getSelection().toString()");
     printed(

@@ -6,7 +6,8 @@ import { element } from './text.js';
 const DEFAULT_PORT = '9862';
 
 /**
- * Returns the command that begins maintenance, with a button that copies it.
+ * Returns the command that silences what is down now, with a button that copies it. A timed window
+ * would also hide the next failure of a host that works.
  * @param {string[]} hosts The arguments that select the hosts.
  * @returns {HTMLElement}
  */
@@ -14,7 +15,7 @@ export function maintenanceCommand(hosts) {
     // By default only local clients may set maintenance, so a remote address would be refused.
     const needsUrl = ['127.0.0.1', 'localhost', '[::1]'].includes(location.hostname) && location.port !== DEFAULT_PORT;
     const url = document.baseURI.replace(/\/$/, '');
-    const words = [...hosts, '--for', '2h', '--reason', 'repair', ...(needsUrl ? ['--url', url] : [])];
+    const words = [...hosts, '--until-up', '--reason', 'repair', ...(needsUrl ? ['--url', url] : [])];
     const code = element('code', {}, `heartprobe maintenance add ${words.map(quoted).join(' ')}`);
     const button = element('button', { type: 'button' }, 'Copy');
     button.addEventListener('click', () => {
@@ -22,7 +23,8 @@ export function maintenanceCommand(hosts) {
         // `navigator.clipboard` is missing on plain HTTP.
         button.textContent = document.execCommand('copy') ? 'Copied' : 'Press Ctrl+C';
     });
-    return element('span', { className: 'command' }, 'On the monitor, run ', code, ' ', button);
+    const effect = ' What is down now will not page until it is up again, however long that takes. Everything else still pages.';
+    return element('span', { className: 'command' }, 'On the monitor, run ', code, ' ', button, effect);
 }
 
 /**

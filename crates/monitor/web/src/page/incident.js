@@ -54,11 +54,12 @@ function facts(incident) {
     const isGroup = selector.length === 1 && selector[0][0] === 'group';
     const label = selector.map(([name, value]) => selectorOf(name, value)).join();
     const hosts = addressOf(isGroup ? { group: selector[0][1], state, sort } : { label, state, sort });
-    const hasOtherMembers = incident.mesh || incident.rule === 'restarts' || ['job', 'certificate', 'partition'].includes(kind);
-    const isOfHosts = !hasOtherMembers && (incident.members.length > 0 || isGroup);
+    const isOutage = ['down', 'zombie', 'service'].includes(kind) && incident.rule !== 'restarts';
+    // A group below its `min_up` can still have working hosts.
+    const isDown = isOutage && (incident.members.length > 0 || isGroup && incident.rule !== 'min_up');
     return [
         ['First step', incident.first_step],
-        ['Silence it', !until && isOfHosts && maintenanceCommand(['--incident', incident.id])],
+        ['Silence it', !until && isDown && maintenanceCommand(['--incident', incident.id])],
         ['Rule', incident.reason && `${incident.rule}: ${incident.reason}`],
         ['Since', since(incident)],
         ['Until', until && since({ since: until })],

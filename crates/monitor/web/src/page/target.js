@@ -62,12 +62,13 @@ export function show({ found, changes, smoke }, { group, target }, monitor) {
         return;
     }
     const { state, since: begin, cause, flapping, maintenance } = found;
+    const canBeSilenced = maintenance === null && (found.behind || ['dead', 'zombie'].includes(state));
     // In its first hour the scale of the states changes all the time.
     const moment = monitor.age_seconds < 3600 ? Date.now() : Math.floor(Date.now() / 60_000);
     showParts(page, [
         ...name,
         [[state, found.behind, begin, cause, flapping, maintenance, found.paging, found.lossy && found.loss, found.mtu_limit], () => verdict(found)],
-        [[group, found.paging && maintenance === null], () => element('p', { hidden: !found.paging || maintenance !== null }, 'Is it under repair? ', maintenanceCommand([`${group}/${target}`]))],
+        [[group, canBeSilenced], () => element('p', { hidden: !canBeSilenced }, 'Is it under repair? ', maintenanceCommand([`${group}/${target}`]))],
         [found.recent_rtt_seconds, () => pings(found)],
         graph,
         [[changes, state, moment], () => timeline(found, changes, monitor.age_seconds)],

@@ -145,6 +145,27 @@ fn incident_must_be_open_and_have_hosts() {
 }
 
 #[test]
+fn silencing_an_incident_of_live_hosts_is_refused_or_says_what_will_not_page() {
+    let mut server = Server::start(site(0));
+    let (live, mut slow) = (&server.exporter.live, incident("a"));
+    let fleet = live.whole_fleet();
+    slow.keys = [fleet.key_of(fleet.target(TargetIndex(4)).unwrap())].into();
+    live.incidents.publish(vec![slow.into()], Vec::new());
+    assert_refused(
+        &server,
+        json!({"incident": "a", "until_up": true}),
+        "no host of incident a is down",
+    );
+    let added = add(&server, json!({"incident": "a", "for": "1h"}));
+    let notice = added["notices"][0].as_str().unwrap();
+    assert!(
+        notice.starts_with("1 of 1 hosts are alive, and will not page"),
+        "{notice}"
+    );
+    server.stop();
+}
+
+#[test]
 fn mistyped_label_silences_no_host_and_a_mistyped_value_is_named() {
     let mut server = Server::start(site(0));
     for request in [

@@ -21,14 +21,13 @@ pub(super) fn choose(
         Pattern::NeverAnswered => {
             return format!(
                 "These hosts have never answered. Remove them from the inventory, or correct their address, probe or firewall. \
-                 To keep them without an alert, run: {known_dead}"
+                 To keep them without an alert until they answer, run: {known_dead}"
             );
         }
         Pattern::Restarts => {
-            return format!(
-                "If a deployment or a reboot is under way, do nothing: a host that stays down gets its own incident. \
-                 Otherwise find out what restarts these hosts. To silence those that are down now, run: {known_dead}"
-            );
+            return "If a deployment or a reboot is under way, do nothing: a host that stays down gets its own incident. \
+                    Otherwise find out what restarts these hosts."
+                .to_owned();
         }
         Pattern::Outage | Pattern::Monitors => {}
     }
@@ -359,15 +358,16 @@ mod tests {
     }
 
     #[test]
-    fn routine_incidents_name_the_command_that_silences_them() {
+    fn only_hosts_that_are_down_get_the_command_that_silences_them() {
         for (pattern, expected) in [
             (Pattern::NeverAnswered, "inventory"),
             (Pattern::Restarts, "deployment"),
         ] {
             let step = step(|incident| incident.headline.pattern = pattern, &[]);
             assert!(step.contains(expected), "{step}");
-            assert!(
+            assert_eq!(
                 step.ends_with("maintenance add --incident a1 --until-up"),
+                pattern == Pattern::NeverAnswered,
                 "{step}"
             );
         }

@@ -16,7 +16,7 @@ use super::{
     request::{MaintenanceRequest, new_id},
 };
 
-/// Returns the windows for such a request, and a notice if some of its hosts are left out.
+/// Returns the windows for such a request, and a notice if some of its hosts are not down.
 pub(super) fn windows(
     request: &MaintenanceRequest,
     live: &Live,
@@ -43,8 +43,21 @@ pub(super) fn windows(
         return Err(RequestError::NoneDown(hosts));
     }
     let (all, left_out) = (named.len(), named.len() - wanted.len() as u64);
-    let notice =
-        (left_out > 0).then(|| format!("left out, because not down: {left_out} of {all} hosts"));
+    let notice = if request.until_up {
+        (left_out > 0).then(|| format!("left out, because not down: {left_out} of {all} hosts"))
+    } else {
+        let is_alive = |state: State| state.is_up() || state == State::Zombie;
+        let alive = wanted
+            .iter()
+            .filter(|&&host| is_alive(overview.verdict(host).state()))
+            .count();
+        (alive > 0).then(|| {
+            format!(
+                "{alive} of {all} hosts are alive, and will not page if they die during this \
+                 window; to silence only what is down, end it and use --until-up"
+            )
+        })
+    };
     let mut lists = BTreeMap::from([(None, absent)]);
     for index in wanted {
         let key = fleet.target(index).map(|target| fleet.key_of(target));
