@@ -82,6 +82,12 @@ pub trait FleetView {
         Vec::new()
     }
 
+    /// Returns whether a service, or else the host itself, has no verdict that shows a recovery,
+    /// although the host's condition may be well.
+    fn is_in_doubt(&self, _host: TargetIndex, _service: Option<&str>) -> bool {
+        false
+    }
+
     /// Returns why a host is unwatched, such as `tun0 is down`.
     fn obstacle(&self, host: TargetIndex) -> Option<String> {
         Some(self.cause(host)?.to_string())

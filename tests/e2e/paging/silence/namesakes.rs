@@ -230,3 +230,43 @@ fn service_at_two_addresses_is_dead_while_it_is_down_and_recovers_at_either() {
         until_state(&daemon, other, "unknown");
     }
 }
+
+#[test]
+fn page_of_a_dead_service_stays_open_while_a_namesake_makes_it_unknown() {
+    require_root!();
+    for settings in ["probe: icmp", "pings: off"] {
+        let (net, files) = (Net::new(), folder());
+        let [paris, rome] = ["198.19.0.1", "198.19.0.2"];
+        list(files.path(), "paris", &[("till", paris)]);
+        list(files.path(), "rome", &[("till", rome)]);
+        let settings = format!("services: [pos], incident_after: 0s, {settings}");
+        let groups = ["paris", "rome"]
+            .map(|name| group(name, &settings))
+            .concat();
+        let config = format!("{DEFAULTS}incidents: {{resolve_after: 1s}}\ngroups:\n{groups}");
+        let daemon = Daemon::run_in(files, &net.monitor, &config);
+        let affected = || {
+            daemon
+                .scrape()
+                .sum("heartprobe_incident_affected", &[("severity", "critical")])
+        };
+        assert!(eventually(WITHIN, || affected() == 2), "{}", daemon.log());
+
+        let beat = |source, boot| {
+            Service::of("till", "pos")
+                .from(source)
+                .tells(0, boot)
+                .start(&net.fleet)
+        };
+        let _paris = beat(paris, 1);
+        assert!(eventually(WITHIN, || affected() == 1), "{}", daemon.log());
+        // The search for namesakes runs every ten seconds.
+        assert!(
+            !eventually(Duration::from_secs(15), || affected() == 0),
+            "{}",
+            daemon.log()
+        );
+        let _rome = beat(rome, 2);
+        assert!(eventually(WITHIN, || affected() == 0), "{}", daemon.log());
+    }
+}

@@ -338,6 +338,13 @@ impl FleetView for LiveView<'_> {
         self.faults_of(host)
     }
 
+    fn is_in_doubt(&self, host: TargetIndex, service: Option<&str>) -> bool {
+        match service {
+            Some(name) => self.lacks_verdict(host, name),
+            None => self.overview.verdict(host).state() == State::Unknown,
+        }
+    }
+
     fn obstacle(&self, host: TargetIndex) -> Option<String> {
         let (target, verdict) = (
             self.overview.fleet.target(host)?,

@@ -85,10 +85,10 @@ fn update_members(
         return Vec::new();
     }
     if headline.kind == IncidentKind::Zombie {
-        review_services(known.clocks, open, clock);
+        review_services(known.clocks, step, open, clock);
     }
     let services = std::mem::take(&mut open.services);
-    let mut elsewhere = None;
+    let (mut elsewhere, mut has_doubts) = (None, false);
     let touched = recovery::refresh(open, now, step.settings.resolve_after, |subject, member| {
         let Subject::Host(host) = subject else {
             let peers = elsewhere.get_or_insert_with(|| PeerStatus::new(step, &headline.id));
@@ -110,10 +110,16 @@ fn update_members(
             assert_eq!(status(), Status::Failing, "{host:?}");
             return Status::Failing;
         }
-        status()
+        let status = status();
+        if status::is_unproven_recovery(status, step, headline, host, named) {
+            has_doubts = true;
+            return Status::Unclear;
+        }
+        status
     });
     open.services = services;
-    if elsewhere.is_some() {
+    // No change of a condition reports the end of either.
+    if elsewhere.is_some() || has_doubts {
         open.review_at(clock + MAX_GATHER);
     }
     touched
@@ -214,16 +220,20 @@ fn hidden_remainder(clocks: &Clocks, open: &OpenIncident) -> Vec<TargetIndex> {
 }
 
 /// Updates which services an incident of zombies covers.
-fn review_services(clocks: &Clocks, open: &mut OpenIncident, clock: Clock) {
+fn review_services(clocks: &Clocks, step: &Step<'_>, open: &mut OpenIncident, clock: Clock) {
     let mut before = std::mem::take(&mut open.services);
-    let state = |subject| match subject {
-        Subject::Host(host) => clocks.get(host),
-        Subject::Key(_) => None,
-    };
     for (&subject, member) in &open.members {
         let mut named = before.remove(&member.key).unwrap_or_default();
-        if let Some(services) = state(subject).map(|own| &own.services) {
-            services.update_named(&mut named, clock);
+        if let Subject::Host(host) = subject
+            && let Some(state) = clocks.get(host)
+        {
+            let doubted = named
+                .iter()
+                .filter(|name| step.view.is_in_doubt(host, Some(name)));
+            let mut doubted: Vec<_> = doubted.cloned().collect();
+            state.services.update_named(&mut named, clock);
+            doubted.retain(|name| !named.contains(name));
+            named.extend(doubted);
         }
         if !named.is_empty() {
             open.services.insert(member.key, named);

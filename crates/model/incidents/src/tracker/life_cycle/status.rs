@@ -123,6 +123,23 @@ pub fn of_services(
     }
 }
 
+/// Returns whether a `status` would end an outage although the host, or a service that the incident
+/// has `named`, is in doubt. `unknown` is never a recovery.
+pub fn is_unproven_recovery(
+    status: Status,
+    step: &Step<'_>,
+    headline: &Headline,
+    host: TargetIndex,
+    named: &[String],
+) -> bool {
+    let mut subjects = named.iter().map(|name| Some(&**name)).chain([None]);
+    matches!(
+        status,
+        Status::Well | Status::LessSevere { is_affected: false }
+    ) && (headline.kind == IncidentKind::Down || headline.kind.is_of_services())
+        && subjects.any(|service| step.view.is_in_doubt(host, service))
+}
+
 /// A removed host keeps its page open while its group lacks working hosts, or rule 3 counts it.
 pub fn of_removed(
     known: KnownHosts<'_>,

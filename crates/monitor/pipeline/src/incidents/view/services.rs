@@ -26,6 +26,12 @@ impl LiveView<'_> {
             .filter(|(verdict, _)| verdict.state() == State::Dead)
     }
 
+    pub(super) fn lacks_verdict(&self, host: TargetIndex, service: &str) -> bool {
+        self.services(host).any(|(verdict, own)| {
+            *own.name == *service && matches!(verdict.state(), State::Unknown | State::Pending)
+        })
+    }
+
     fn is_excused(&self, service: &Service) -> bool {
         let fleet = &self.overview.fleet;
         let mut windows = self
@@ -84,7 +90,7 @@ impl LiveView<'_> {
     pub(super) fn faults_of(&self, host: TargetIndex) -> Vec<ServiceFault> {
         let faults = self.services(host).filter_map(|(verdict, service)| {
             let state = match verdict.state() {
-                State::Dead if self.is_excused(service) => ServiceState::KnownDead,
+                State::Dead | State::Unknown if self.is_excused(service) => ServiceState::KnownDead,
                 State::Dead => ServiceState::Dead,
                 _ => ServiceState::Restarting(self.announced(verdict, service)?),
             };
