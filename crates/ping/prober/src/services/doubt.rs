@@ -2,7 +2,9 @@
 //! for a namesake or for nobody.
 //!
 //! Such a service is `unknown` and not `dead` until they stop, because one healthy host may have
-//! several addresses. If the service has never been heard, that is any heartbeat with its names.
+//! several addresses. If the service has never been heard, that is any heartbeat with its names,
+//! unless it comes from a namesake's address, and the host's own pongs carry another boot.
+//!
 //! Otherwise it is one from a new sender of the same boot, or one from an unlisted address, unless
 //! that machine was already running under another boot. Heartbeats from a sender that was already
 //! active while the service worked are ignored. Once the service is `dead`, only a sender from the
@@ -26,6 +28,8 @@ use super::{ServiceSession, Services};
 struct OtherSender {
     /// Whether it sends from the address of a namesake.
     is_listed: bool,
+    /// The boot in its newest beat; 0 if that is not known.
+    boot: u32,
     /// Whether it has had the boot of the service's last beat.
     shares_boot: bool,
     /// When its machine booted, if that is known.
@@ -33,7 +37,13 @@ struct OtherSender {
 }
 
 impl OtherSender {
-    fn may_belong_to(self, known: &ServiceSession, row: &Row, state: State) -> bool {
+    fn may_belong_to(self, known: &ServiceSession, row: &Row, rows: &[Row], state: State) -> bool {
+        if known.memory.epoch == 0 {
+            // The row of a host without pings has the boot of a beat, which may be a wrong guess.
+            let host = &rows[known.target];
+            let knows_boots = host.received() > 0 && host.boot() != 0 && self.boot != 0;
+            return !(self.is_listed && knows_boots && host.boot() != self.boot);
+        }
         let last = Moment(row.newest_beat().at);
         // A machine that was running under another boot at the last beat is another host. Only
         // the same boot ends an outage, because a namesake may reboot at any time.
@@ -41,7 +51,7 @@ impl OtherSender {
             || state == State::Dead
             || known.beats_from == BeatsFrom::Target
             || row.boot() != 0 && self.booted.is_some_and(|booted| booted < last);
-        known.memory.epoch == 0 || row.boot() != 0 && self.shares_boot || !is_other_host
+        row.boot() != 0 && self.shares_boot || !is_other_host
     }
 }
 
@@ -74,10 +84,11 @@ impl Services {
             let row = sessions.row(rows, number);
             let sender = OtherSender {
                 is_listed,
+                boot: message.boot,
                 shares_boot: row.boot() == message.boot,
                 booted: boot_time(message.boot, message.time, at),
             };
-            if sender.may_belong_to(known, row, sessions.state(number)) {
+            if sender.may_belong_to(known, row, rows, sessions.state(number)) {
                 let expiry = at + known.policy.limits(message.session).timeout;
                 if known.stray_until <= at {
                     known.first_stray_expiry = expiry;
@@ -123,12 +134,13 @@ impl Services {
             let has_overlapped = !is_unheard && other.since + timeout < Moment(last.at);
             let sender = OtherSender {
                 is_listed: other.sends_from_own_address(),
+                boot,
                 shares_boot: boot == row.boot() || other.memory.senders.latest(row.boot()) != 0,
                 booted: boot_time(boot, sender_nanos(newest.time), at),
             };
             is_beating
                 && !has_overlapped
-                && sender.may_belong_to(known, row, sessions.state(number))
+                && sender.may_belong_to(known, row, rows, sessions.state(number))
         };
         // Strays that arrived beside the service's own beats have another sender.
         let has_strays =

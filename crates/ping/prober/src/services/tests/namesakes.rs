@@ -161,6 +161,17 @@ fn unheard_service_is_in_doubt_only_while_a_namesake_beats() {
 }
 
 #[test]
+fn unheard_service_is_not_in_doubt_if_pongs_show_another_machine() {
+    for (boot_in_pongs, expected) in [(9, false), (8, true), (0, true)] {
+        let mut world = listed(&["db", "db"]);
+        let host = &world.rows[0];
+        assert!(host.record(host.open(), 1_000, false, 0, boot_in_pongs));
+        world.receive(sent(8, 200), 1);
+        assert_eq!(doubts(&world, 200)[0], expected, "{boot_in_pongs}");
+    }
+}
+
+#[test]
 fn new_sender_at_another_address_excuses_silence_unless_it_is_another_host() {
     for (boot, uptime, source, expected) in [
         (9, 900, NAT, true),
