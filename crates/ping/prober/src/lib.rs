@@ -220,7 +220,8 @@ impl Prober {
         }
         self.change(now);
         // The fleet before the first one has no group.
-        if self.has_settled() && !self.fleet.groups.is_empty() {
+        self.services.is_incomplete = !self.has_settled() || self.fleet.groups.is_empty();
+        if !self.services.is_incomplete {
             let prober = self.share.prober;
             self.observed
                 .probers

@@ -70,6 +70,8 @@ pub(super) struct Services {
     pub(super) part: Option<Arc<Part>>,
     /// The addresses at which the fleet lists several hosts.
     pub(super) shared_addresses: Arc<SharedAddresses>,
+    /// Whether the prober has yet to place some services of the newest fleet.
+    pub(super) is_incomplete: bool,
     /// Warnings for the log.
     pub(super) warnings: BeatWarnings,
 }

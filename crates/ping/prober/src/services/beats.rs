@@ -62,6 +62,8 @@ impl Services {
             }
             // Senders beat to all monitors, and this service belongs to another monitor's shard.
             None if self.part.as_ref().is_some_and(is_elsewhere) => BeatFate::Ok,
+            // The service may be configured, so neither the log nor its sender must say otherwise.
+            None if self.is_incomplete => return (BeatFate::Stranger, None),
             None if !is_query => {
                 self.report_unknown(beat, source, arrival.at);
                 BeatFate::Stranger

@@ -396,3 +396,14 @@ fn longer_timeout_is_not_counted_against_a_service_later() {
     });
     assert_eq!(states, [State::Up, State::Up, State::Critical, State::Dead]);
 }
+
+#[test]
+fn service_is_not_called_unknown_before_the_fleet_is_complete() {
+    for (is_incomplete, warnings) in [(true, 0), (false, 1)] {
+        let mut world = BeatWorld::empty();
+        world.services.unknown.adopt(false);
+        world.services.is_incomplete = is_incomplete;
+        world.receive(beat(NAMES[0], 1, 1, 1), 0);
+        assert_eq!(world.services.warnings.unreported().len(), warnings);
+    }
+}
