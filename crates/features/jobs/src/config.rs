@@ -102,7 +102,10 @@ impl JobSettings {
                 .iter()
                 .filter_map(|index| fleet.target(TargetIndex(index)));
             for (done, target) in (0..).zip(targets) {
-                let job = job.on(target.label().to_string());
+                let job = Job {
+                    group: Some(fleet.group_of(target).name.clone()),
+                    ..job.on(target.label().to_string())
+                };
                 let plain = fleet
                     .plain_name(target)
                     .map(|host| job.on(host.into()).id());
@@ -155,7 +158,11 @@ impl JobSettings {
                 writeln!(f, "warning: job {}: no target matches {selector}", job.name)?;
             }
         }
-        if let (_, Some(excess)) = self.jobs_and_excess(fleet) {
+        let (jobs, excess) = self.jobs_and_excess(fleet);
+        if let Some(warning) = crate::job::namesake_warning(&jobs, fleet) {
+            writeln!(f, "warning: {warning}")?;
+        }
+        if let Some(excess) = excess {
             writeln!(f, "warning: {excess}")?;
         }
         Ok(())
@@ -303,6 +310,7 @@ fn read_job(field: &Field<'_>, keys: &JobKeys<'_>) -> Option<Job> {
     Some(Job {
         name: name?,
         host,
+        group: None,
         schedule: JobSchedule {
             rhythm,
             zone,

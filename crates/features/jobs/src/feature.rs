@@ -185,6 +185,7 @@ impl Extension for Roster {
         self.follow_maintenance(time);
         let mut findings = findings::failing(&self.board, view, time);
         findings.extend(self.unwatched(time));
+        findings.extend(self.namesakes(time));
         findings
     }
 

@@ -1,9 +1,9 @@
 //! A configured job.
 
-use std::{collections::BTreeMap, fmt};
+use std::{collections::BTreeMap, fmt, sync::Arc};
 
 use heartprobe_agent::beats::job::job_identity;
-use heartprobe_fleet::{Fleet, LabelSet, Target, label_texts};
+use heartprobe_fleet::{Fleet, LabelSet, Target, TargetId, label_texts};
 use heartprobe_incident_types::Severity;
 use probe_common::{index::TargetIndex, siphash::identity};
 
@@ -19,6 +19,8 @@ pub struct Job {
     pub name: String,
     /// The only host whose reports count; `None`: any.
     pub host: Option<String>,
+    /// The group in which a selector has found its host.
+    pub group: Option<Arc<str>>,
     /// When it is expected.
     pub schedule: JobSchedule,
     /// The severity of its incidents.
@@ -53,10 +55,39 @@ impl Job {
         }
     }
 
-    /// Returns the targets that have the name of its host.
+    /// Returns the targets of its host, the selected one first. The outage or the window of a
+    /// namesake in another group must not excuse the job.
     pub(crate) fn targets(&self, fleet: &Fleet) -> Vec<TargetIndex> {
-        let named = self.host.as_ref().map(|host| fleet.named(host));
-        named.unwrap_or_default()
+        let Some(host) = self.host.as_deref() else {
+            return Vec::new();
+        };
+        let mut targets = fleet.named(host);
+        if targets.len() > 1
+            && let Some(group) = self.group.clone()
+            && let Some(own) = fleet.find(&TargetId {
+                group,
+                target: host.into(),
+            })
+        {
+            targets.retain(|&other| other != own && fleet.is_same_host(own, other));
+            targets.insert(0, own);
+        }
+        targets
+    }
+
+    /// Returns whether another listed host would report under the name of this job's host.
+    pub(crate) fn has_namesake(&self, fleet: &Fleet) -> bool {
+        let named = self
+            .host
+            .as_ref()
+            .map(|host| fleet.named(host))
+            .unwrap_or_default();
+        named.iter().any(|&other| {
+            !fleet.is_same_host(named[0], other)
+                || fleet
+                    .target(other)
+                    .is_some_and(|own| fleet.plain_name(own).is_some())
+        })
     }
 
     /// Returns the [plain name](Fleet::plain_name) of a host that is written as `NAME@ADDRESS`.
@@ -84,6 +115,20 @@ impl Job {
     }
 }
 
+/// Returns a warning if the reports of namesakes would count for some of these jobs.
+pub(crate) fn namesake_warning(jobs: &[Arc<Job>], fleet: &Fleet) -> Option<String> {
+    let mut doubtful = jobs.iter().filter(|job| job.has_namesake(fleet));
+    let first = doubtful.next()?;
+    let more = match doubtful.count() {
+        0 => String::new(),
+        more => format!(" (and {more} more)"),
+    };
+    Some(format!(
+        "job {first}{more}: another host has the same name, and its reports would hide a missed \
+         run; give each host its own name"
+    ))
+}
+
 impl fmt::Display for Job {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.name)?;
@@ -101,6 +146,7 @@ impl Job {
         Self {
             name: name.into(),
             host: None,
+            group: None,
             schedule: JobSchedule {
                 rhythm: crate::Rhythm::Every(std::time::Duration::from_secs(seconds)),
                 zone: heartprobe_time::calendar::TimeZone::UTC,

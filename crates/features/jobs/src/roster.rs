@@ -24,6 +24,7 @@ use crate::{
     JobRecord,
     board::JobBoard,
     config::{Excess, JobSettings, MOST_WITH_HOSTS},
+    job::{Job, namesake_warning},
     maintenance,
 };
 
@@ -54,6 +55,8 @@ struct Inputs {
     departed: HashMap<String, (Arc<JobRecord>, u64)>,
     /// The finding about the jobs beyond the limit.
     unwatched: Option<Finding>,
+    /// The finding about the jobs whose hosts have namesakes.
+    namesakes: Option<Finding>,
 }
 
 impl Roster {
@@ -78,6 +81,8 @@ impl Roster {
         now: u64,
     ) {
         let mut inputs = self.inputs();
+        // Without jobs, nothing follows the fleet any more.
+        inputs.namesakes.take_if(|_| settings.is_empty());
         (inputs.settings, inputs.fleet, inputs.windows) = (settings, None, None);
         inputs.set_jobs(&self.board, known, now);
         self.reloaded.notify_one();
@@ -90,6 +95,8 @@ impl Roster {
             (inputs.fleet, inputs.windows) = (Some(fleet), None);
             if inputs.settings.selected.is_empty() {
                 inputs.unwatched = None;
+                let settings = inputs.settings.clone();
+                inputs.find_namesakes(&settings.jobs, now);
             } else {
                 inputs.set_jobs(&self.board, self.board.records(), now);
             }
@@ -109,9 +116,12 @@ impl Roster {
 
     /// Returns the finding at `now` about the jobs beyond the limit.
     pub fn unwatched(&self, now: u64) -> Option<Finding> {
-        let mut finding = self.inputs().unwatched.clone()?;
-        finding.is_explained = Duration::from_millis(now.abs_diff(finding.since)) < UNWATCHED_AFTER;
-        Some(finding)
+        Some(once_due(self.inputs().unwatched.clone()?, now))
+    }
+
+    /// Returns the finding at `now` about the jobs whose hosts have namesakes.
+    pub fn namesakes(&self, now: u64) -> Option<Finding> {
+        Some(once_due(self.inputs().namesakes.clone()?, now))
     }
 
     fn lags_behind(&self, fleet: &Arc<Fleet>) -> bool {
@@ -144,6 +154,12 @@ impl Roster {
     }
 }
 
+/// Lets a finding open an incident only once it has lasted.
+fn once_due(mut finding: Finding, now: u64) -> Finding {
+    finding.is_explained = Duration::from_millis(now.abs_diff(finding.since)) < UNWATCHED_AFTER;
+    finding
+}
+
 fn is_same<T: ?Sized>(known: Option<&Arc<T>>, new: &Arc<T>) -> bool {
     known.is_some_and(|known| Arc::ptr_eq(known, new))
 }
@@ -172,6 +188,14 @@ fn excess_finding<'a>(
 }
 
 impl Inputs {
+    fn find_namesakes(&mut self, jobs: &[Arc<Job>], now: u64) {
+        if let Some(fleet) = &self.fleet {
+            let since = self.namesakes.as_ref().map_or(now, |before| before.since);
+            self.namesakes = namesake_warning(jobs, fleet)
+                .map(|text| Finding::unwatched("namesakes/jobs", Severity::Warning, text, since));
+        }
+    }
+
     fn set_jobs(&mut self, board: &JobBoard, known: Vec<(String, Arc<JobRecord>)>, now: u64) {
         let (settings, fleet) = (&self.settings, self.fleet.as_deref());
         let (mut jobs, excess) = fleet.map_or_else(
@@ -196,6 +220,7 @@ impl Inputs {
         }
         jobs.truncate(MOST_WITH_HOSTS);
         board.configure_in(fleet, &jobs, now);
+        self.find_namesakes(&jobs, now);
         self.departed.retain(|id, (record, left)| {
             let is_recent = now.saturating_sub(*left) < DEPARTED_KEPT.as_millis() as u64;
             if is_recent && ids.contains(id) {

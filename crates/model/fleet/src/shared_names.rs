@@ -219,6 +219,11 @@ impl Fleet {
         hosts
     }
 
+    /// Returns whether two targets of one name are one host: they share a DNS name or an address.
+    pub fn is_same_host(&self, one: TargetIndex, other: TargetIndex) -> bool {
+        one == other || self.distinct_hosts(&mut [one, other]).len() == 1
+    }
+
     /// Sorts targets of one name by their claim to its services, and returns the first target of
     /// each host. Targets are one host unless both their DNS names and their addresses differ.
     pub(super) fn distinct_hosts(&self, targets: &mut [TargetIndex]) -> Vec<TargetIndex> {

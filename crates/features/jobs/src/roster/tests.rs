@@ -163,3 +163,31 @@ fn report_under_a_plain_name_counts_for_the_first_listed_host() {
         assert_eq!(found.unwrap().id(), "gw@192.0.2.9/dump");
     }
 }
+
+#[test]
+fn namesake_in_another_group_gets_a_warning_and_neither_labels_nor_excuses_the_job() {
+    for (staging, expected) in [
+        ("192.0.2.31", &["prod"][..]),
+        ("192.0.2.32", &["prod", "staging"]),
+    ] {
+        let text = format!(
+            "groups:
+- {{name: staging, targets: [{{name: sql-1, address: {staging}}}]}}
+- {{name: prod, targets: [{{name: sql-1, address: 192.0.2.32}}]}}
+jobs: [{{name: backup, hosts: group=prod, every: 1h}}]"
+        );
+        let mut config = testing::read(&text, &[SECTION]).unwrap();
+        let fleet = config.take_fleet(|_| None).succeed(&Fleet::default(), &[]);
+        let (roster, now) = (Roster::default(), clock::unix_millis());
+        roster.configure(config.features.get(), Vec::new(), now);
+        follow(&roster, fleet.clone());
+        let targets = roster.board.readings(now)[0].job.targets(&fleet);
+        let groups = targets
+            .iter()
+            .map(|&own| &*fleet.group_of(fleet.target(own).unwrap()).name);
+        assert_eq!(groups.collect::<Vec<_>>(), expected);
+        assert_eq!(roster.namesakes(now).is_some(), expected.len() == 1);
+        roster.configure(Arc::default(), Vec::new(), now);
+        assert_eq!(roster.namesakes(now), None);
+    }
+}
