@@ -18,6 +18,7 @@ mod index;
 mod labels;
 pub mod literal;
 pub mod matchers;
+mod name_holders;
 mod name_search;
 mod namesakes;
 mod numbers;
@@ -71,6 +72,7 @@ pub use self::{
     identity::Identity,
     index::Index,
     labels::{LabelSet, LabelSets},
+    name_holders::NameHolders,
     namesakes::AmbiguousName,
     parents::{ParentState, is_own_parent},
     part::{GroupDigest, Part},

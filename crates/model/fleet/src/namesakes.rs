@@ -1,12 +1,13 @@
 //! Gives distinct names to discovered hosts that share one, such as the `gw` of each site.
-//! Users may still write the plain name, which means the first listed host.
+//! Users may still write the plain name, which means its [holder](NameHolders), or else the first
+//! listed host.
 
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
 use probe_common::index::TargetIndex;
 
 use super::{
-    Fleet, Identity, Name, Origin, Target, TargetId,
+    Fleet, Identity, Name, NameHolders, Origin, Target, TargetId,
     numbers::{Numbers, hash},
 };
 
@@ -14,8 +15,9 @@ use super::{
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AmbiguousName {
     plain: TargetId,
-    /// The full names of the first two hosts, each with its list.
+    /// The full names of the holder and of another host, each with its list.
     hosts: [(Arc<str>, String); 2],
+    is_holder_listed_first: bool,
 }
 
 /// By group and plain name.
@@ -25,10 +27,16 @@ impl fmt::Display for AmbiguousName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let TargetId { group, target } = &self.plain;
         let [(first, first_list), (second, second_list)] = &self.hosts;
+        let holder = if self.is_holder_listed_first {
+            "the first listed"
+        } else {
+            "the host that had it before"
+        };
         write!(
             f,
-            "group {group}: several hosts are named {target}; that name means the first listed, \
-             {first} in {first_list}, and not {second} in {second_list}. Give each host its own name"
+            "group {group}: several hosts are named {target}; that name means {holder}, \
+             {first} in {first_list}, and not {second} in {second_list}. A host keeps the name \
+             while it is listed. Give each host its own name"
         )
     }
 }
@@ -41,18 +49,19 @@ impl Fleet {
     /// Targets with services are not renamed. Their heartbeats carry the plain name, so a healthy
     /// host that is listed twice, or that sends from another address, would get dead services.
     pub fn rename_namesakes(&mut self) -> Vec<TargetIndex> {
-        self.rename_listed_namesakes(|_| "a list".into())
+        self.rename_listed_namesakes(NameHolders::default(), |_| "a list".into())
     }
 
     /// Works like [`Self::rename_namesakes`]. `list_of` names a target's list, for the warning.
     pub fn rename_listed_namesakes(
         &mut self,
+        holders: NameHolders<'_>,
         list_of: impl Fn(TargetIndex) -> String,
     ) -> Vec<TargetIndex> {
         let namesakes = self.namesakes();
         let names = namesakes
             .iter()
-            .filter_map(|hosts| self.ambiguous_name(hosts, &list_of));
+            .filter_map(|hosts| self.ambiguous_name(hosts, holders, &list_of));
         self.index.ambiguous_names =
             Arc::new(names.map(|name| (name.plain.clone(), name)).collect());
         let namesakes = namesakes.concat();
@@ -78,12 +87,16 @@ impl Fleet {
     fn ambiguous_name(
         &self,
         hosts: &[TargetIndex],
+        holders: NameHolders<'_>,
         list_of: &impl Fn(TargetIndex) -> String,
     ) -> Option<AmbiguousName> {
+        let first_listed = *hosts.first()?;
         let mut hosts = hosts
             .iter()
             .filter_map(|&index| Some((index, self.target(index)?)));
-        let first = hosts.next()?;
+        let first = hosts
+            .clone()
+            .min_by_key(|(_, own)| holders.claim(self, own))?;
         let second = hosts.find(|(_, other)| other.endpoint() != first.1.endpoint())?;
         let group = self.groups.get(self.class_of(first.1).group as usize)?;
         Some(AmbiguousName {
@@ -92,6 +105,7 @@ impl Fleet {
                 target: first.1.name.text()?.into(),
             },
             hosts: [first, second].map(|(index, host)| (full_name(host).into(), list_of(index))),
+            is_holder_listed_first: first.0 == first_listed,
         })
     }
 
@@ -101,18 +115,18 @@ impl Fleet {
         older: &'a Self,
     ) -> impl Iterator<Item = &'a AmbiguousName> {
         let names = self.index.ambiguous_names.values();
-        names.filter(|name| older.first_listed(&name.plain) != Some(&name.hosts[0].0))
+        names.filter(|name| older.holder_of(&name.plain) != Some(&name.hosts[0].0))
     }
 
-    fn first_listed(&self, plain: &TargetId) -> Option<&Arc<str>> {
+    fn holder_of(&self, plain: &TargetId) -> Option<&Arc<str>> {
         Some(&self.index.ambiguous_names.get(plain)?.hosts[0].0)
     }
 
-    /// Returns `gw` for `gw@192.0.2.1`, if that is the first listed of its namesakes.
+    /// Returns `gw` for `gw@192.0.2.1`, if that host holds the name.
     pub fn plain_name<'a>(&self, target: &'a Target) -> Option<&'a str> {
         let full = target.name.text()?;
         let (plain, _) = full.rsplit_once('@')?;
-        let first = self.first_listed(&TargetId {
+        let first = self.holder_of(&TargetId {
             group: self.group_of(target).name.clone(),
             target: plain.into(),
         })?;
@@ -151,7 +165,7 @@ impl Fleet {
     }
 
     /// Finds a target as a user writes it. Both `gw` and `gw@192.0.2.1` keep their meaning while
-    /// later namesakes come and go. Stored ids need [`Self::find`], which is exact.
+    /// namesakes come and go. Stored ids need [`Self::find`], which is exact.
     pub fn find_written(&self, id: &TargetId) -> Option<TargetIndex> {
         let find = |target: &str| {
             self.find(&TargetId {
@@ -159,7 +173,7 @@ impl Fleet {
                 target: target.into(),
             })
         };
-        let exact_or_first = self.find(id).or_else(|| find(self.first_listed(id)?));
+        let exact_or_first = self.find(id).or_else(|| find(self.holder_of(id)?));
         exact_or_first.or_else(|| {
             let index = find(id.target.rsplit_once('@')?.0)?;
             has_full_name(self.target(index)?, &id.target).then_some(index)
@@ -207,7 +221,7 @@ impl Fleet {
 }
 
 /// Returns the name that tells a target from its namesakes.
-fn full_name(target: &Target) -> String {
+pub(super) fn full_name(target: &Target) -> String {
     match target.name {
         Name::Given(_) | Name::Alias(_) => format!("{}@{}", target.label(), target.endpoint()),
         // The name is the endpoint, so it is distinct already.

@@ -8,7 +8,7 @@ use std::{
 use probe_common::index::{ClassIndex, TargetIndex};
 
 use super::{
-    ChunkedVec, Class, Fleet, Group, Identity, Target,
+    ChunkedVec, Class, Fleet, Group, Identity, NameHolders, Target,
     numbers::{Numbers, hash},
 };
 
@@ -95,9 +95,9 @@ impl Fleet {
         (0..).filter(|&number| self.targets.get(number).is_none_or(Option::is_none))
     }
 
-    /// Removes the later duplicates of a target within its group. Returns a message and the former index for each duplicate that has
-    /// the same name but another endpoint.
-    pub fn drop_repeated(&mut self) -> Vec<(TargetIndex, String)> {
+    /// Removes the duplicates of a target within its group. The holder of the name stays, or else the
+    /// first. Returns a message and the former index for each duplicate with another endpoint.
+    pub fn drop_repeated(&mut self, holders: NameHolders<'_>) -> Vec<(TargetIndex, String)> {
         let fleet = &*self;
         let keys = fleet
             .iter()
@@ -105,25 +105,29 @@ impl Fleet {
         let numbers = Numbers::new(keys);
         let mut repeated = Vec::new();
         let mut problems = Vec::new();
-        let candidates = numbers.repeated().into_iter().map(TargetIndex);
-        for (index, target) in candidates.filter_map(|index| Some((index, fleet.target(index)?))) {
-            let who = fleet.identity(target);
-            let alike = numbers.get(hash(&who)).map(TargetIndex);
-            let earlier = alike.take_while(|&other| other < index);
-            let mut earlier = earlier.filter_map(|other| fleet.target(other));
-            let Some(first) = earlier.find(|other| fleet.identity(other) == who) else {
-                continue;
-            };
-            repeated.push(index);
-            let [host, other] = [target, first].map(Target::endpoint);
-            if host != other {
-                let name = target.label();
-                let what = format!(
-                    "duplicate name {name}: it is also that of {other}, so {host} is not probed"
-                );
-                problems.push((index, what));
+        let entry = |number| Some((TargetIndex(number), fleet.target(TargetIndex(number))?));
+        let mut seen = foldhash::HashSet::default();
+        let candidates = numbers.repeated().into_iter().filter_map(entry);
+        let identities = candidates.map(|(_, target)| fleet.identity(target));
+        for who in identities.filter(|&who| seen.insert(who)) {
+            let alike = numbers.get(hash(&who)).filter_map(entry);
+            let mut all: Vec<_> = alike
+                .filter(|(_, other)| fleet.identity(other) == who)
+                .collect();
+            all.sort_by_cached_key(|(_, target)| holders.claim(fleet, target));
+            for &(index, target) in &all[1..] {
+                repeated.push(index);
+                let [host, other] = [target, all[0].1].map(Target::endpoint);
+                if host != other {
+                    let name = target.label();
+                    let what = format!(
+                        "duplicate name {name}: it is also that of {other}, so {host} is not probed"
+                    );
+                    problems.push((index, what));
+                }
             }
         }
+        problems.sort_unstable();
         let dropped = repeated
             .iter()
             .filter_map(|index| self.targets[index.get()].take());

@@ -6,7 +6,9 @@ use std::{
     sync::Arc,
 };
 
-use heartprobe_fleet::{Class, Detail, Fleet, LabelSets, Origin, Target, shares::TargetShare};
+use heartprobe_fleet::{
+    Class, Detail, Fleet, LabelSets, NameHolders, Origin, Target, shares::TargetShare,
+};
 use heartprobe_values::egress::HostAddresses;
 use heartprobe_yaml::problem::{Errors, Problems};
 use probe_common::index::TargetIndex;
@@ -40,6 +42,7 @@ pub fn add_listed(
     listed: &[(Arc<TargetSource>, Arc<Listing>)],
     detail: Option<Detail>,
     share: Option<&TargetShare>,
+    holders: NameHolders<'_>,
     resolve: impl Fn(&str) -> Option<HostAddresses>,
 ) -> Result<BTreeMap<usize, String>, Errors> {
     if listed.is_empty() {
@@ -72,7 +75,7 @@ pub fn add_listed(
     }
     fleet.classes = table.classes;
     fleet.labels = table.labels.into_sets();
-    let problems = settle_names(fleet, &starts);
+    let problems = settle_names(fleet, &starts, holders);
     settle_detail(fleet, detail);
     Ok(problems)
 }
@@ -101,16 +104,20 @@ pub(super) fn settle_detail(fleet: &mut Fleet, configured: Option<Detail>) {
 
 /// Renames namesakes, and removes targets that their group already has. `lists` are the files, each
 /// with the index of its first target. Returns the problems of lists that lose a host, by number.
-fn settle_names(fleet: &mut Fleet, lists: &[(usize, &Path)]) -> BTreeMap<usize, String> {
+fn settle_names(
+    fleet: &mut Fleet,
+    lists: &[(usize, &Path)],
+    holders: NameHolders<'_>,
+) -> BTreeMap<usize, String> {
     let list_of = |index: TargetIndex| {
         let after = lists.partition_point(|&(start, _)| start <= index.get());
         after.checked_sub(1)
     };
-    fleet.rename_listed_namesakes(|index| {
+    fleet.rename_listed_namesakes(holders, |index| {
         list_of(index).map_or_else(String::new, |list| lists[list].1.display().to_string())
     });
     let mut found: BTreeMap<usize, (String, usize)> = BTreeMap::new();
-    for (index, what) in fleet.drop_repeated() {
+    for (index, what) in fleet.drop_repeated(holders) {
         // Targets of the configuration were compared when it was read.
         if let Some(list) = list_of(index) {
             found.entry(list).or_insert((what, 0)).1 += 1;
@@ -197,7 +204,7 @@ impl Config {
     pub fn fleet(&self, lists: &[ReadList]) -> Fleet {
         let (mut fleet, starts) = self.fleet_with(lists);
         if !lists.is_empty() {
-            settle_names(&mut fleet, &starts);
+            settle_names(&mut fleet, &starts, NameHolders::default());
         }
         fleet.detail = self.detail.unwrap_or_else(|| Detail::of(fleet.len()));
         fleet
@@ -228,7 +235,9 @@ impl Config {
     /// Finds hosts of lists that would not be probed, because another one has their name.
     pub(super) fn find_duplicate_names(&self, lists: &[ReadList]) -> Vec<String> {
         let (mut fleet, starts) = self.fleet_with(lists);
-        settle_names(&mut fleet, &starts).into_values().collect()
+        settle_names(&mut fleet, &starts, NameHolders::default())
+            .into_values()
+            .collect()
     }
 
     /// Returns the configured and the listed targets, and the index at which each list starts.

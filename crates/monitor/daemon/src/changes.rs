@@ -134,6 +134,7 @@ impl Daemon {
             current: self.fleet.clone(),
             listed,
             listed_before: self.discovery.listed.clone(),
+            saved_holders: self.discovery.holders.earlier.clone(),
             detail,
             names,
             capacity: self.capacity,

@@ -11,7 +11,10 @@ use heartprobe_config::TargetSource;
 use heartprobe_fleet::{Fleet, TargetId, UnreadList};
 use heartprobe_metrics::{ListProblems, MonitorMetrics};
 
-use crate::sources::{Files, Listed};
+use crate::{
+    name_holders::SavedHolders,
+    sources::{Files, Listed},
+};
 
 /// How long the first ping waits for lists of targets. The targets of a slower list join when it is read.
 const FIRST_READ_TIMEOUT: Duration = Duration::from_secs(2);
@@ -20,6 +23,7 @@ const FIRST_READ_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) struct Discovery {
     pub(super) files: Files,
     pub(super) listed: Arc<Listed>,
+    pub(super) holders: SavedHolders,
     /// Whether `listed` is outdated, because newer lists were refused.
     pub(super) has_refused_lists: bool,
     sources: Vec<Arc<TargetSource>>,
@@ -31,18 +35,20 @@ pub(super) struct Discovery {
 }
 
 impl Discovery {
-    /// Starts to follow these sources, and waits briefly for their lists. Copies of them are kept in `folder`.
+    /// Starts to follow these sources, and waits briefly for their lists. Copies of them are kept in `storage`.
     pub(super) async fn start(
         sources: Vec<Arc<TargetSource>>,
-        folder: &Path,
+        storage: &Path,
         metrics: Arc<MonitorMetrics>,
     ) -> Self {
-        let mut files = Files::start(metrics.clone(), folder, &sources);
-        files.first(Instant::now() + FIRST_READ_TIMEOUT).await;
+        let mut files = Files::start(metrics.clone(), &storage.join("lists"), &sources);
+        let first = files.first(Instant::now() + FIRST_READ_TIMEOUT);
+        let (holders, ()) = tokio::join!(SavedHolders::start(storage), first);
         let listed = files.listed(&sources, &Fleet::default(), &Listed::default());
         Self {
             files,
             listed: Arc::new(listed),
+            holders,
             has_refused_lists: false,
             sources,
             metrics,

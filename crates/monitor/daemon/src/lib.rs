@@ -17,6 +17,7 @@ mod load;
 mod loading;
 mod maintenance;
 mod moved_hosts;
+mod name_holders;
 mod planner;
 mod reload;
 mod restart_settings;
@@ -33,7 +34,7 @@ use anyhow::Context;
 use heartprobe_cluster::Membership;
 use heartprobe_config::{Config, EngineChoice, add_listed};
 use heartprobe_feature::{FeatureConfig, Features};
-use heartprobe_fleet::{Capacity, Detail, Fleet, Stage, plan};
+use heartprobe_fleet::{Capacity, Detail, Fleet, NameHolders, Stage, plan};
 use heartprobe_incidents::text::Locale;
 use heartprobe_kernel::{Kernel, Pages};
 use heartprobe_live::exposition::Exporter;
@@ -63,7 +64,7 @@ pub use self::{
     hops::Routing,
     load::FleetLoad,
 };
-use crate::sources::{Adoption, Listed};
+use crate::sources::Adoption;
 
 /// A running monitor with everything that updates it.
 pub struct Daemon {
@@ -127,16 +128,25 @@ fn log_ambiguous_names(old: &Fleet, fleet: &Fleet) {
 /// Returns this monitor's shard of the configured and discovered targets, and whether any discovery source has problems.
 fn first_fleet(
     config: &mut Config,
-    listed: &Listed,
+    discovery: &Discovery,
     membership: Option<&Membership>,
 ) -> anyhow::Result<(Fleet, bool)> {
-    let detail = config.detail;
+    let (detail, listed) = (config.detail, &discovery.listed);
+    let holders = NameHolders {
+        saved: &discovery.holders.earlier,
+        fleet: None,
+    };
     let share = membership.and_then(Membership::first_share);
     let mut fleet = config.take_fleet(|_| None);
     fleet.unread = listed.unread.clone();
-    let faults = add_listed(&mut fleet, &listed.lists, detail, share.as_deref(), |_| {
-        None
-    })?;
+    let faults = add_listed(
+        &mut fleet,
+        &listed.lists,
+        detail,
+        share.as_deref(),
+        holders,
+        |_| None,
+    )?;
     if let Some(share) = share {
         let whole = fleet.succeed(&Fleet::default(), &[]);
         fleet = Arc::new(whole).take_part(share, &mut Vec::new());
@@ -162,13 +172,8 @@ impl Daemon {
         scale::check_cpus(&config.transmit.pumps)?;
         warn_of_missing_key(&config);
         let metrics = Arc::new(MonitorMetrics::new());
-        let discovery = Discovery::start(
-            config.sources.clone(),
-            &storage.join("lists"),
-            metrics.clone(),
-        )
-        .await;
-        let (fleet, has_faults) = first_fleet(&mut config, &discovery.listed, membership.as_ref())?;
+        let discovery = Discovery::start(config.sources.clone(), storage, metrics.clone()).await;
+        let (fleet, has_faults) = first_fleet(&mut config, &discovery, membership.as_ref())?;
         let services = fleet.expected_services();
         let needed =
             [fleet.targets.len(), services].map(|count| count + config.beats.adopt as usize);
@@ -353,6 +358,7 @@ impl Daemon {
             earlier.restore_late(&self.monitor, &old, &stage);
         }
         self.discovery.report_unread(&old, &self.fleet);
+        self.discovery.holders.follow(&self.fleet);
         log_ambiguous_names(&old, &self.fleet);
         self.router
             .update_receivers(&mut self.monitor, &self.fleet)?;

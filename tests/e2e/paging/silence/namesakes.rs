@@ -117,6 +117,39 @@ groups:
 }
 
 #[test]
+fn newcomer_that_is_listed_first_takes_neither_name_nor_window() {
+    require_root!();
+    let (net, files) = (Net::new(), folder());
+    let path = files.path().to_owned();
+    let [old, new] = ["198.19.0.9", "198.19.0.2"];
+    list(&path, "net", &[("gw", old)]);
+    let config = format!("{DEFAULTS}groups:\n{}", group("net", "probe: icmp"));
+    let daemon = Daemon::run_in(files, &net.monitor, &config);
+    let add = format!("maintenance add net/gw@{old} --for 1h --reason work");
+    crate::paging::incidents::printed(&net.monitor, &add);
+    list(&path, "net", &[("gw", new), ("gw", old)]);
+    let check = |daemon: &Daemon<'_>| {
+        daemon.until_targets(2, "up", WITHIN);
+        let holder = format!("gw@{old}");
+        assert_eq!(daemon.json("targets/net/gw")["target"], holder);
+        assert_eq!(daemon.json("maintenance")[0]["first"][0]["target"], holder);
+    };
+    check(&daemon);
+    assert!(eventually(WITHIN, || path
+        .join("name-holders.json.gz")
+        .exists()));
+    let daemon = daemon.restart(Signal::KILL);
+    check(&daemon);
+
+    list(&path, "net", &[("gw", new)]);
+    assert!(eventually(
+        WITHIN,
+        || daemon.json("targets/net/gw")["target"] == "gw"
+    ));
+    assert_eq!(daemon.json("maintenance")[0]["targets"], 0);
+}
+
+#[test]
 fn heartbeats_of_staging_do_not_keep_production_alive() {
     require_root!("unshare");
     let (net, files) = (Net::new(), folder());

@@ -43,8 +43,6 @@ type Endpoint = (TargetHost, u16);
 struct NamedTarget {
     /// As listed.
     text: Box<str>,
-    host: TargetHost,
-    port: u16,
     virtual_host: Option<Box<str>>,
 }
 
@@ -62,8 +60,8 @@ pub struct ListReader<'a> {
     /// The names and values of labels, each stored once.
     texts: HashSet<Arc<str>>,
     /// The names that relabel rules have given, where `NAME@ENDPOINT` cannot make them distinct:
-    /// those of targets with services, and those of the virtual hosts at one endpoint.
-    names: HashMap<(Box<str>, Option<Endpoint>), NamedTarget>,
+    /// those of the virtual hosts at one endpoint.
+    names: HashMap<(Box<str>, Endpoint), NamedTarget>,
     /// Whether some target was valid, or was dropped by a rule.
     has_valid_target: bool,
     skipped: Problems,
@@ -275,25 +273,20 @@ impl<'a> ListReader<'a> {
         };
         let name = tried.name.unwrap_or_default();
         let class = &self.trial.classes[tried.class.get()];
-        let (is_request, may_be_renamed) = (class.http.is_some(), class.services.is_empty());
-        if may_be_renamed && !is_request {
+        // Only the whole fleet knows which of several endpoints holds a name.
+        if class.http.is_none() {
             return Ok(());
         }
-        let endpoint = may_be_renamed.then(|| (tried.host.clone(), tried.port));
-        let virtual_host = target.virtual_host.as_deref().filter(|_| is_request);
-        let virtual_host = virtual_host.map(Box::from);
+        let endpoint = (tried.host, tried.port);
+        let virtual_host = target.virtual_host.as_deref().map(Box::from);
         let first = self
             .names
             .entry((name.clone(), endpoint))
             .or_insert_with(|| NamedTarget {
                 text: (*target.text).into(),
-                host: tried.host.clone(),
-                port: tried.port,
                 virtual_host: virtual_host.clone(),
             });
-        if (first.host.id(), first.port, &first.virtual_host)
-            == (tried.host.id(), tried.port, &virtual_host)
-        {
+        if first.virtual_host == virtual_host {
             return Ok(());
         }
         let virtual_host = virtual_host.map(|host| format!(" for {host}"));

@@ -2,7 +2,7 @@
 
 use std::{fs, sync::Arc};
 
-use heartprobe_fleet::{Detail, Fleet};
+use heartprobe_fleet::{Detail, Fleet, NameHolders};
 use tempfile::TempDir;
 
 use super::{load, read, says};
@@ -22,7 +22,11 @@ pub(super) fn folder(group: &str, files: &[(&str, &str)]) -> (TempDir, Config) {
 }
 
 /// Returns the fleet with all that its files list.
-pub(super) fn fleet(mut config: Config) -> Result<Fleet, String> {
+pub(super) fn fleet(config: Config) -> Result<Fleet, String> {
+    fleet_after(config, NameHolders::default())
+}
+
+pub(super) fn fleet_after(mut config: Config, holders: NameHolders<'_>) -> Result<Fleet, String> {
     let mut listed = Vec::new();
     for source in &config.sources {
         for file in source.files().unwrap() {
@@ -34,7 +38,8 @@ pub(super) fn fleet(mut config: Config) -> Result<Fleet, String> {
     }
     let detail = config.detail;
     let mut fleet = config.take_fleet(|_| None);
-    add_listed(&mut fleet, &listed, detail, None, |_| None).map_err(|errors| errors.to_string())?;
+    add_listed(&mut fleet, &listed, detail, None, holders, |_| None)
+        .map_err(|errors| errors.to_string())?;
     Ok(fleet)
 }
 

@@ -85,9 +85,14 @@ fn invalid_label_costs_no_target() {
 #[test]
 fn name_with_services_belongs_to_its_first_host() {
     let list = "- {targets: [192.0.2.1, 192.0.2.2], labels: {__name: web}}";
-    let (targets, skipped) = listed(&format!("services: [sql], {NAMED}"), "a.yml", list).unwrap();
+    let group = format!("services: [sql], {NAMED}");
+    let (targets, _) = listed(&group, "a.yml", list).unwrap();
     assert_eq!(targets, ["web 5"]);
-    assert!(skipped.concat().contains("192.0.2.2 is not probed"));
+    let group = format!("file_sd_configs: [{{files: [t/a.yml]}}], {group}");
+    let (_folder, mut config) = folder(&group, &[("a.yml", list)]);
+    let lists = config.read_lists(false).unwrap();
+    let said = config.find_duplicate_names(&lists).concat();
+    assert!(said.contains("192.0.2.2 is not probed"), "{said}");
 }
 
 #[test]

@@ -1,9 +1,9 @@
 //! What a name means if discovery gives it to several hosts.
 
-use heartprobe_fleet::{Fleet, TargetSearch, matchers::LabelMatchers};
+use heartprobe_fleet::{Fleet, NameHolders, TargetSearch, matchers::LabelMatchers};
 use probe_common::index::TargetIndex;
 
-use super::files::{fleet, folder};
+use super::files::{fleet_after, folder};
 
 const FIRST: &str = "gw@192.0.2.9";
 const SECOND: &str = "gw@192.0.2.1";
@@ -18,7 +18,11 @@ fn gateways(addresses: &str, old: &Fleet) -> Fleet {
          relabel_configs: [{target_label: target, replacement: gw}]",
         &[("a.yml", &format!("- targets: [{addresses}]"))],
     );
-    fleet(config).unwrap().succeed(old, &[])
+    let holders = NameHolders {
+        saved: &[],
+        fleet: Some(old),
+    };
+    fleet_after(config, holders).unwrap().succeed(old, &[])
 }
 
 fn labels(fleet: &Fleet, targets: impl Iterator<Item = TargetIndex>) -> Vec<String> {
@@ -71,12 +75,42 @@ fn override_applies_to_all_namesakes() {
 }
 
 #[test]
-fn plain_name_follows_the_order_of_the_list() {
-    let old = gateways("192.0.2.9, 192.0.2.1", &Fleet::default());
+fn host_keeps_its_name_while_it_is_listed() {
+    let old = gateways("192.0.2.9", &Fleet::default());
     let new = gateways("192.0.2.1, 192.0.2.9", &old);
-    assert_eq!(selected(&new, "target=gw"), [SECOND]);
+    assert_eq!(parents(&new), [FIRST; 3]);
     assert_eq!(new.ambiguous_names_since(&old).count(), 1);
-    assert_eq!(new.ambiguous_names_since(&new).count(), 0);
+    let third = gateways("192.0.2.2, 192.0.2.1, 192.0.2.9", &new);
+    assert_eq!(selected(&third, "target=gw"), [FIRST]);
+    assert_eq!(third.ambiguous_names_since(&new).count(), 0);
+    let without = gateways("192.0.2.1, 192.0.2.2", &third);
+    assert_eq!(selected(&without, "target=gw"), [SECOND]);
+}
+
+#[test]
+fn host_with_or_without_services_keeps_its_name_across_restarts() {
+    for services in ["", "services: [agent],"] {
+        let mut saved = Vec::new();
+        for addresses in ["192.0.2.9", "192.0.2.1, 192.0.2.9", "192.0.2.1, 192.0.2.9"] {
+            let (_folder, config) = folder(
+                &format!(
+                    "{services} file_sd_configs: [{{files: [t/a.yml]}}],
+                     relabel_configs: [{{target_label: target, replacement: gw}}]"
+                ),
+                &[("a.yml", &format!("- targets: [{addresses}]"))],
+            );
+            let holders = NameHolders {
+                saved: &saved,
+                fleet: None,
+            };
+            let fleet = fleet_after(config, holders)
+                .unwrap()
+                .succeed(&Fleet::default(), &[]);
+            let holder = fleet.target(fleet.named("gw")[0]).unwrap();
+            assert_eq!(holder.endpoint(), "192.0.2.9", "{services} {addresses}");
+            saved = fleet.name_holders();
+        }
+    }
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::{cell::Cell, sync::Arc};
 
-use heartprobe_fleet::{Fleet, Target, difference};
+use heartprobe_fleet::{Fleet, NameHolders, Target, difference};
 use probe_common::index::TargetIndex;
 use proptest::{collection::vec, prelude::*, test_runner::TestRunner};
 
@@ -74,7 +74,15 @@ fn patched_fleet_equals_rebuilt_fleet() {
     let resolve = |name: &str| name.len().is_multiple_of(2).then(|| [192, 0, 2, 1].into());
     let rebuild = |old: &Fleet, lists: &Lists| {
         let mut fleet = configured.clone();
-        add_listed(&mut fleet, lists, None, None, resolve).unwrap();
+        add_listed(
+            &mut fleet,
+            lists,
+            None,
+            None,
+            NameHolders::default(),
+            resolve,
+        )
+        .unwrap();
         fleet.succeed(old, &[])
     };
     let line = || (0..3_usize, 1..40_u8, any::<bool>(), 0..4_u8);
@@ -135,7 +143,15 @@ fn one_replaced_host_changes_two_numbers() {
         )
     });
     let mut old = config.take_fleet(|_| None);
-    add_listed(&mut old, &before, None, None, |_| None).unwrap();
+    add_listed(
+        &mut old,
+        &before,
+        None,
+        None,
+        NameHolders::default(),
+        |_| None,
+    )
+    .unwrap();
     let old = old.succeed(&Fleet::default(), &[]);
     let new = patch_listed(&old, [&before, &now], None, None, |_| None).unwrap();
     let expected = [old.named("10.0.0.7"), new.named("10.0.0.11")].concat();

@@ -10,7 +10,9 @@ use std::{
 
 use anyhow::Context as _;
 use heartprobe_config::{Config, Listing, TargetSource, add_listed, patch_listed};
-use heartprobe_fleet::{Adopted, Capacity, Detail, Fleet, Stage, TargetId, UnreadList, plan};
+use heartprobe_fleet::{
+    Adopted, Capacity, Detail, Fleet, NameHolders, Stage, TargetId, UnreadList, plan,
+};
 use heartprobe_kernel::Pages;
 use heartprobe_metrics::{ListId, ListProblems};
 use heartprobe_net::resolve::Addresses;
@@ -26,6 +28,8 @@ pub struct PlanInputs {
     pub listed: Arc<Listed>,
     /// The targets of the discovery sources when the current fleet was planned.
     pub listed_before: Arc<Listed>,
+    /// See [`NameHolders::saved`].
+    pub saved_holders: Arc<[u64]>,
     /// Which targets are to have series of their own; `None`: as suits their number.
     pub detail: Option<Detail>,
     /// The addresses of names, as far as they are known.
@@ -172,9 +176,18 @@ impl PlanInputs {
         let share = self.share.as_deref();
         fleet = fleet.with_address_sets(self.names.all());
         fleet.unread = listed.unread.clone();
-        let problems = add_listed(&mut fleet, &listed.lists, self.detail, share, |name| {
-            self.names.both(name)
-        })?;
+        let holders = NameHolders {
+            saved: &self.saved_holders,
+            fleet: Some(self.current.whole()),
+        };
+        let problems = add_listed(
+            &mut fleet,
+            &listed.lists,
+            self.detail,
+            share,
+            holders,
+            |name| self.names.both(name),
+        )?;
         let stages = if self.share.is_some() {
             let whole = fleet.succeed(self.current.whole(), adopted);
             self.take_part(Arc::new(whole), adopted.to_vec())?

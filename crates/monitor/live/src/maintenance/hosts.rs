@@ -52,7 +52,14 @@ impl Hosts {
             // Always store the group too, so that any spelling of the name finds the window later.
             [target] => {
                 let id = fleet.id_of(target);
-                return Ok(labels(&[("group", &*id.group), ("target", &*id.target)]));
+                // `NAME@ADDRESS` stays with that address, whichever host has the name later.
+                let full = format!("{}@{}", id.target, target.endpoint());
+                let name = if text.ends_with(&full) {
+                    &*full
+                } else {
+                    &*id.target
+                };
+                return Ok(labels(&[("group", &*id.group), ("target", name)]));
             }
             _ => return Ok(labels(&[("target", text)])),
         }
