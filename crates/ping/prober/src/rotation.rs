@@ -2,7 +2,7 @@
 //!
 //! A fresh port escapes a broken path, or a stale session in a firewall or NAT. But it also takes
 //! another entry in every firewall on the way, just when many hosts may be silent. So a target moves
-//! with each miss before its verdict, and then once a minute.
+//! with each miss before its verdict, and then once a minute. [`super::detours`] brings it back.
 //!
 //! The monitor uses its source ports as echo identifiers. It changes the identifier after missed
 //! pings, because some firewalls keep stale sessions.
@@ -21,17 +21,25 @@ const PERIOD: Duration = Duration::from_mins(1);
 const PHASE: u32 = 12;
 
 /// How long each port rests during a long silence: the UDP timeout that RFC 4787 recommends.
-const PORT_REST: Duration = Duration::from_mins(5);
+pub(super) const PORT_REST: Duration = Duration::from_mins(5);
 
 /// Returns whether a target changes its ports after `missed` pings in a row.
 pub(super) fn is_due(missed: u32, paths: u8, class: &Class) -> bool {
     let (paths, ports) = (u32::from(paths.max(1)), u32::from(PORTS));
-    if missed < class.policy.dead_after && missed <= ports / 2 {
+    let dead_after = class.policy.dead_after;
+    // The verdict would come before all paths are tried, so the first timed move must precede it.
+    let is_hurried = (3..=paths).contains(&dead_after);
+    if missed < dead_after && missed <= ports / 2 && !is_hurried {
         return missed.is_multiple_of(paths);
     }
     let period = PERIOD.max(PORT_REST / (ports / paths - 1));
     let pings = (nanos(period).div_ceil(nanos(class.interval)) as u32).next_multiple_of(paths);
-    missed % pings == PHASE.next_multiple_of(paths) % pings
+    let phase = if is_hurried {
+        dead_after - 1
+    } else {
+        PHASE.next_multiple_of(paths)
+    };
+    missed % pings == phase % pings
 }
 
 /// Returns how many source ports the pings to a target use in the first `time` of a silence.
