@@ -149,6 +149,7 @@ impl Prober {
             }
             FleetChange::Remove(target) => {
                 self.schedule.remove(target);
+                self.follow_ups.detours.forget(target);
                 if self.was_own(target) {
                     self.observed.target_states.clear(target);
                     self.observed.paths.clear(target);

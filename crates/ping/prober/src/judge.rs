@@ -15,7 +15,7 @@ use probe_common::{
     row::{PingAnswer, Row},
 };
 
-use super::{COUNT_DELAY, GRACE, Prober, deaths::Silent, prefetch, rotation};
+use super::{COUNT_DELAY, GRACE, Prober, deaths::Silent, prefetch};
 
 impl Prober {
     /// Judges every ping whose timeout ended before `read_until`, up to which all pongs have been read. Pings whose pongs may still be
@@ -166,6 +166,7 @@ impl Prober {
         self.follow_ups
             .rejections
             .miss(flight, self.rejection_key(row));
+        self.follow_ups.detours.note_miss(flight);
         self.tell_witnesses(flight);
     }
 
@@ -190,6 +191,8 @@ impl Prober {
         let was_alive = before.missed < class.policy.dead_after
             && !matches!(before.state, State::Dead | State::Pending | State::Unknown);
         let lost = if was_alive { before.missed } else { 0 };
+        let history = observed.target_states.loss(target);
+        let lost = self.follow_ups.detours.lost(target, lost, history);
         observed
             .target_states
             .record_loss(target, lost, !flight.is_retry, class.loss);
@@ -283,9 +286,8 @@ impl Prober {
         if after == before && self.services.hosts.get(target).is_none() {
             return;
         }
-        if after.missed > before.missed && rotation::is_due(after.missed, self.ports.paths, class) {
-            let row = &self.observed.table.rows()[target];
-            row.set_round(self.ports.next_round(row.round()));
+        if after.missed > before.missed {
+            self.rotate(target, after.missed, now);
         }
         self.conclude(target, after, now);
     }

@@ -12,6 +12,7 @@ mod changes;
 mod confirm;
 mod connections;
 mod deaths;
+mod detours;
 mod figures;
 mod fitness;
 mod hosts;
@@ -155,6 +156,7 @@ struct FollowUps {
     witnesses: Witnesses,
     rejections: Rejections,
     deaths: PendingDeaths,
+    detours: detours::Detours,
     excused: ExcusedTargets,
 }
 

@@ -99,6 +99,7 @@ impl Prober {
         if reason != PingReason::Schedule {
             self.admit_follow_ups(&mut unreached, clock);
         }
+        self.choose_ports(&unreached, reason, clock);
         let rows = self.observed.table.rows();
         for &target in &unreached {
             self.observed.target_states.save_rtt(target, &rows[target]);

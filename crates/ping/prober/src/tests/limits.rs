@@ -1,6 +1,7 @@
 //! What silent hosts cost a network with limits, and what its limits do to verdicts.
 
 mod network;
+mod ports;
 
 use std::time::Duration;
 

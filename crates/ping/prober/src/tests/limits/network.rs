@@ -32,11 +32,17 @@ pub struct Cost {
     pub neighbours: usize,
     pub flows: usize,
     pub false_deaths: u32,
+    pub criticals: u32,
 }
+
+/// The loss in percent for a host and the number of a source port.
+pub type PortLoss = fn(u32, u16) -> u64;
 
 pub struct Network {
     pub is_alive: fn(u32) -> bool,
     pub loss_percent: u64,
+    pub port_loss_percent: PortLoss,
+    ports: Ports,
     /// The round-trip time (ns) to record for a ping that leaves in this second; `None` loses it.
     pub rtt: fn(u64) -> Option<u32>,
     /// Pings per second.
@@ -46,7 +52,7 @@ pub struct Network {
     is_on_link: bool,
     /// Until when each entry is busy.
     neighbours: HashMap<u32, u64>,
-    flows: HashMap<(u32, u8), u64>,
+    flows: HashMap<(u32, u16), u64>,
     /// By second.
     pings: HashMap<u64, u32>,
     requests: HashMap<u64, u32>,
@@ -55,9 +61,9 @@ pub struct Network {
 }
 
 impl Network {
-    fn answers(&mut self, host: u32, round: u8, now: u64) -> bool {
+    fn answers(&mut self, host: u32, port: u16, now: u64) -> bool {
         *self.pings.entry(now / SECOND).or_default() += 1;
-        self.flows.insert((host, round), now + 120 * SECOND);
+        self.flows.insert((host, port), now + 120 * SECOND);
         let is_alive = (self.is_alive)(host);
         if self.is_on_link {
             let busy = self.neighbours.entry(host).or_default();
@@ -79,7 +85,8 @@ impl Network {
             }
             self.tokens -= 1.0;
         }
-        is_alive && mix(mix(now) ^ u64::from(host)) % 100 >= self.loss_percent
+        let loss_percent = self.loss_percent + (self.port_loss_percent)(host, port);
+        is_alive && mix(mix(now) ^ u64::from(host)) % 100 >= loss_percent
     }
 
     /// Lets the kernel learn a host's Ethernet address.
@@ -101,7 +108,7 @@ impl Engine for Network {
         for target in targets.drain(..) {
             let row = &table.rows()[target];
             let seq = row.open();
-            if self.answers(target.0, row.round(), at.0)
+            if self.answers(target.0, self.ports.index(row.round(), seq), at.0)
                 && let Some(rtt) = (self.rtt)(at.0 / SECOND)
             {
                 row.record(seq, rtt, false, HEALTH_UNKNOWN, 0);
@@ -142,6 +149,15 @@ pub struct Site {
 impl Site {
     /// Creates live hosts behind a router.
     pub fn new(hosts: u32, class: Class) -> Self {
+        Self::with_paths(hosts, class, 1)
+    }
+
+    /// The same with this many `source_ports`.
+    pub fn with_paths(hosts: u32, class: Class, paths: u8) -> Self {
+        let ports = Ports {
+            paths,
+            ..Ports::default()
+        };
         let target = |host: u32| Target {
             name: Name::Given(host.to_string().into()),
             address: Some((address(host), 4862).into()),
@@ -151,11 +167,11 @@ impl Site {
         fleet.classes[0] = class;
         let fleet = fleet.succeed(&Fleet::default(), &[]);
         let table = Arc::new(Table::in_memory(hosts).unwrap());
-        let observed = Arc::new(Observed::new(table, hosts as usize, 1));
+        let observed = Arc::new(Observed::new(table, hosts as usize, paths));
         let mut prober = Prober::new(
             observed.clone(),
             Arc::new(MonitorMetrics::new()),
-            Ports::default(),
+            ports,
             UnknownServices::default(),
             ProberShare { prober: 0, of: 1 },
             Moment(0),
@@ -165,6 +181,8 @@ impl Site {
         let network = Network {
             is_alive: |_| true,
             loss_percent: 0,
+            port_loss_percent: |_, _| 0,
+            ports,
             rtt: |_| Some(1_000),
             policer: None,
             tokens: 0.0,
@@ -204,6 +222,13 @@ impl Site {
                 clock.reach(self.prober.next_turn(Moment(clock.now())).0);
             }
             for report in self.prober.take_reports() {
+                cost.criticals += u32::from(matches!(
+                    report,
+                    Report::Opinion {
+                        state: State::Critical,
+                        ..
+                    }
+                ));
                 if let Report::Opinion {
                     target,
                     state: State::Dead,

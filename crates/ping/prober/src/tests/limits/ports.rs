@@ -1,0 +1,92 @@
+//! Faults that depend on the source port: a bad member of a link bundle, and stale sessions.
+
+use std::time::Duration;
+
+use heartprobe_fleet::{Class, mix};
+use heartprobe_verdicts::verdict::State;
+use probe_common::index::TargetIndex;
+
+use super::{
+    every,
+    network::{PortLoss, Site},
+};
+
+const HOSTS: u32 = 200;
+
+/// Returns the answered and the lost pings of all hosts so far.
+fn tally(site: &Site) -> [u32; 2] {
+    let states = &site.network.observed.target_states;
+    [0, 1].map(|at| {
+        (0..HOSTS)
+            .map(|host| u32::from(states.tally(TargetIndex(host))[at]))
+            .sum()
+    })
+}
+
+#[test]
+fn loss_of_one_member_of_a_bundle_does_not_fade() {
+    for (paths, seconds) in [(1, 5), (1, 1), (4, 5)] {
+        let mut site = Site::with_paths(HOSTS, every(Duration::from_secs(seconds)), paths);
+        site.run(20);
+        // Each port has a quarter of the hosts on that member.
+        site.network.port_loss_percent = |host, port| {
+            let shift = mix(u64::from(host / 4) << 16 | u64::from(port)) % 4;
+            20 * u64::from(u64::from(host % 4) == shift)
+        };
+        for period in 0..6 {
+            let before = tally(&site);
+            assert_eq!(site.run(120 * seconds).false_deaths, 0);
+            let [answered, lost] = [0, 1].map(|at| f64::from(tally(&site)[at] - before[at]));
+            let loss = lost / (answered + lost);
+            assert!(
+                (0.04..0.06).contains(&loss),
+                "{paths} paths, {seconds} s, period {period}: {loss}"
+            );
+        }
+    }
+}
+
+#[test]
+fn stale_sessions_cost_each_host_one_lost_ping_and_one_flow() {
+    let firewalls: [(u32, PortLoss); 2] = [
+        (HOSTS, |_, port| 100 * u64::from(port == 0)),
+        (5, |host, port| 100 * u64::from(port == 0 && host < 5)),
+    ];
+    for (behind, firewall) in firewalls {
+        for retries in [true, false] {
+            let mut site = Site::new(
+                HOSTS,
+                Class {
+                    retries,
+                    ..Class::default()
+                },
+            );
+            site.run(20);
+            site.network.port_loss_percent = firewall;
+            let cost = site.run(1_000);
+            assert_eq!(
+                (cost.criticals, tally(&site)[1], cost.flows as u32),
+                (0, behind, HOSTS + behind)
+            );
+        }
+    }
+}
+
+#[test]
+fn trial_is_a_single_miss_when_the_timeout_equals_the_interval() {
+    let mut site = Site::new(HOSTS, every(Duration::from_secs(1)));
+    site.run(20);
+    site.network.port_loss_percent = |_, port| 100 * u64::from(port == 0);
+    site.run(5);
+    let lost = tally(&site)[1];
+    assert_eq!((site.run(400).criticals, tally(&site)[1]), (0, lost));
+}
+
+#[test]
+fn stale_sessions_on_all_paths_cause_no_death() {
+    let mut site = Site::with_paths(HOSTS, Class::default(), 4);
+    site.run(20);
+    site.network.port_loss_percent = |_, port| 100 * u64::from(port < 4);
+    assert_eq!(site.run(100).false_deaths, 0);
+    assert_eq!(site.count(State::Up), HOSTS as usize);
+}
