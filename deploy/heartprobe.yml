@@ -13,6 +13,10 @@
 # How many threads probe: as many as it takes, or 1 to 8.
 #probers: auto
 
+# Not a default: each host is pinged from four ports in turn, so a bad member of a link bundle shows.
+# A firewall on the way then keeps four flows for each host, and not one.
+source_ports: 4
+
 # DSCP of the pings, 0 to 63.
 #dscp: 0
 
@@ -27,7 +31,8 @@
 
 # The labels that describe failure domains, from coarse to fine, and the hosts that wake nobody. See docs/incidents.md.
 #topology: [dc, rack]
-#incidents:
+incidents:
+  slow_rise: 20ms         # not a default: warn when hosts stay this much slower than usual
 #  severities: [{labels: {env: lab}, severity: info}]
 
 # Settings for all groups; each can have its own. These are the defaults: a dead host is detected within 3 × 5s + 1s.

@@ -8,6 +8,9 @@
 # With compose.host.yaml, write @127.0.0.1 in place of @postgres.
 #archive: {url: "postgres://heartprobe@postgres/heartprobe?sslmode=disable", cluster: main, password_file: archive-password}
 
+# Warn when hosts stay this much slower than usual.
+incidents: {slow_rise: 20ms}
+
 groups:
   - name: hosts
     probe: icmp

@@ -347,7 +347,9 @@ impl fmt::Display for ImportedConfig {
         let timeout = show(TIMEOUT);
         writeln!(
             f,
-            "# With incident_after, a single host has time to come back. Half of a rack, site or group pages at once.\n\
+            "# Warn when hosts stay this much slower than usual.\n\
+             incidents: {{slow_rise: 20ms}}\n\
+             # With incident_after, a single host has time to come back. Half of a rack, site or group pages at once.\n\
              defaults: {{probe: icmp, timeout: {timeout}, late_after: {timeout}, incident_after: 5m, shared_incident_after: 5m{histogram}}}\ngroups:"
         )?;
         self.groups.iter().try_for_each(|group| group.fmt(f))

@@ -5,6 +5,13 @@
 keys:
   current: key
 
+# Not a default: each host is pinged from four ports in turn, so a bad member of a link bundle shows.
+# A firewall on the way then keeps four flows for each host, and not one.
+source_ports: 4
+
+incidents:
+  slow_rise: 20ms         # not a default: warn when hosts stay this much slower than usual
+
 # For all groups that do not say otherwise. These are the defaults: a dead host is known within 3 × 5s + 1s.
 defaults:
   interval: 5s            # between two pings of a host

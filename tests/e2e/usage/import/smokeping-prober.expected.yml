@@ -1,4 +1,6 @@
 topology: [site]
+# Warn when hosts stay this much slower than usual.
+incidents: {slow_rise: 20ms}
 # With incident_after, a single host has time to come back. Half of a rack, site or group pages at once.
 defaults: {probe: icmp, timeout: 4s, late_after: 4s, incident_after: 5m, shared_incident_after: 5m, rtt_histogram: target}
 groups:
