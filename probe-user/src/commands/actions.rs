@@ -221,6 +221,8 @@ impl TestArgs {
             labels: [("rack".to_owned(), "test".to_owned())].into(),
             since: now,
             until: ended.clone(),
+            onset: None,
+            ending: None,
             ended,
             evidence: Evidence::default(),
             follows: Vec::new(),

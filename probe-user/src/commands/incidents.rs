@@ -204,9 +204,13 @@ fn period(incident: &IncidentReport, now: &ZonedDateTime) -> String {
         .to_string()
     };
     let since = local(&incident.since, now);
+    let [start, end] = incident
+        .are_only_noticed()
+        .map(|is_noticed| if is_noticed { " (noticed)" } else { "" });
     match &incident.until {
         Some(until) => {
             let open = match incident.ended {
+                _ if incident.is_now_usual() => ", now usual",
                 Some(_) if incident.has_withdrawn() => ", silenced",
                 Some(_) if incident.continued => ", continued",
                 Some(_) => "",
@@ -215,12 +219,13 @@ fn period(incident: &IncidentReport, now: &ZonedDateTime) -> String {
                 None => ", recovered, not ended yet",
             };
             format!(
-                "{} to {}{open}",
+                "{}{start} to {}{end}{open}",
                 show(&since, now),
                 show(&local(until, now), &since)
             )
         }
-        None => format!("since {}", show(&since, now)),
+        None if start.is_empty() => format!("since {}", show(&since, now)),
+        None => format!("noticed at {}", show(&since, now)),
     }
 }
 

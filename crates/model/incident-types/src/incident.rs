@@ -10,7 +10,9 @@ use std::{
 use heartprobe_fleet::TargetId;
 use serde::{Deserialize, Serialize};
 
-use crate::{IncidentKind, IncidentScope, Measurement, Rule, Severity, release::or_default};
+use crate::{
+    IncidentKind, IncidentScope, Measurement, Rule, Severity, Timing, release::or_default,
+};
 
 /// How many members an incident names.
 const NAMED: usize = 200;
@@ -248,6 +250,23 @@ pub struct Incident {
     /// How bad it is or last was, for kinds that have a measure.
     #[serde(default, deserialize_with = "or_default")]
     pub measurement: Option<Measurement>,
+    /// Whether some paths to its hosts were seen to lose everything.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_dead_paths: bool,
+    /// How well `since` is known, for a symptom that takes minutes to notice.
+    #[serde(
+        default,
+        deserialize_with = "or_default",
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub onset: Option<Timing>,
+    /// How such a symptom ended, once it has for most members.
+    #[serde(
+        default,
+        deserialize_with = "or_default",
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub ending: Option<Timing>,
     /// Why this is its scope.
     pub evidence: Evidence,
     /// The smaller incidents that were open in its scope when it began.
@@ -290,6 +309,9 @@ impl Incident {
             members: Vec::new(),
             timeline: Vec::new(),
             measurement: None,
+            has_dead_paths: false,
+            onset: None,
+            ending: None,
             evidence: Evidence::default(),
             follows: Vec::new(),
             successors: Vec::new(),
@@ -300,6 +322,14 @@ impl Incident {
             note: String::new(),
             keys: Arc::default(),
         }
+    }
+
+    /// Returns the end that is shown, which can be earlier than the monitor noticed it.
+    pub fn until(&self) -> Option<u64> {
+        self.recovered.map(|noticed| match self.ending {
+            Some(Timing::Dated(time)) => time,
+            _ => noticed,
+        })
     }
 
     /// Returns what was last known to be wrong with a finding or a path.

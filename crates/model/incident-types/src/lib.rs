@@ -26,6 +26,7 @@ mod settings;
 #[doc(hidden)]
 pub mod shared;
 pub mod text;
+mod timing;
 mod view;
 
 pub use self::{
@@ -40,5 +41,6 @@ pub use self::{
     scope::IncidentScope,
     settings::{IncidentSettings, SeverityRule},
     shared::{SharedMembers, SharedOutages},
+    timing::{Edge, Timing},
     view::{Finding, FleetView, HostCondition, ServiceFault, ServiceState, Symptom},
 };

@@ -85,7 +85,10 @@ impl fmt::Display for Measurement {
                 one_path_of,
                 source_port,
             } => {
-                write!(f, "loses {} % of pings", ((permille + 5) / 10).max(1))?;
+                match permille {
+                    ..10 => write!(f, "loses 0.{} % of pings", permille.max(1))?,
+                    _ => write!(f, "loses {} % of pings", (permille + 5) / 10)?,
+                }
                 if let Some(paths) = one_path_of {
                     write!(f, " on only one of {paths} paths")?;
                 }

@@ -22,7 +22,7 @@ pub struct IncidentSettings {
     /// The label that names who is paged for a host. Each owner gets incidents of its own.
     pub owner_label: Option<String>,
     /// The loss above which a scope has an incident, in percent.
-    pub loss_threshold: u8,
+    pub loss_threshold: f64,
     /// When a host is slower than usual.
     pub slow: SlowPolicy,
 }
@@ -58,7 +58,7 @@ impl Default for IncidentSettings {
             max_open: 100,
             severities: Vec::new(),
             owner_label: None,
-            loss_threshold: 2,
+            loss_threshold: 2.0,
             slow: SlowPolicy::default(),
         }
     }

@@ -3,7 +3,7 @@
 use jiff::{Timestamp, tz::TimeZone};
 use probe_common::siphash::identity;
 
-use crate::{Headline, Incident, IncidentKind, IncidentScope, Measurement, Pattern};
+use crate::{Headline, Incident, IncidentKind, IncidentScope, Measurement, Pattern, Timing};
 
 /// Begins the cause of an incident that names its hosts.
 #[doc(hidden)]
@@ -23,7 +23,8 @@ pub struct Locale {
 
 impl Locale {
     /// Returns the time of day with the zone, for a time in ms since the Unix epoch.
-    pub(crate) fn time_of_day(&self, time: u64) -> String {
+    #[doc(hidden)]
+    pub fn time_of_day(&self, time: u64) -> String {
         let time = Timestamp::from_millisecond(time as i64).unwrap_or_default();
         time.to_zoned_datetime(self.zone.clone())
             .strftime("%H:%M %Z")
@@ -81,11 +82,17 @@ impl Locale {
                 number(incident.down_before)
             );
         }
-        let afterword = afterword(incident);
-        let is_withdrawn = incident.withdrawn > 0;
-        let recovery = incident.eased.filter(|_| !is_withdrawn).map(|eased| {
+        let mut afterword = afterword(incident);
+        afterword.extend(diagnosis(incident).map(str::to_owned));
+        let is_recovery = incident.withdrawn == 0 && incident.ending != Some(Timing::Usual);
+        let recovery = incident.eased.filter(|_| is_recovery).map(|eased| {
             let part = if incident.affected > 0 { "mostly " } else { "" };
-            format!("{part}recovered at {}", self.time_of_day(eased))
+            let (noticed, time) = match incident.ending {
+                Some(Timing::Dated(time)) => ("", time),
+                Some(_) => (", noticed", eased),
+                None => ("", eased),
+            };
+            format!("{part}recovered{noticed} at {}", self.time_of_day(time))
         });
         // A resolved alert repeats its last text, which must not reduce an outage to its stragglers.
         if let Some(recovery) = &recovery
@@ -104,6 +111,27 @@ impl Locale {
             .collect();
         let summary = [vec![summary], afterword].concat().join("; ");
         (incident.summary, incident.note) = (summary, notes.join("; "));
+    }
+
+    /// Returns `since 22:05 UTC` or `from 22:05 UTC to 22:13 UTC`, as far as these times are known.
+    fn period(&self, incident: &Incident) -> String {
+        let (since, is_noticed) = (
+            &incident.headline.since_text,
+            incident.onset == Some(Timing::Noticed),
+        );
+        let start = format!(
+            "{} {since}",
+            if is_noticed { "noticed at" } else { "since" }
+        );
+        let until = incident
+            .until()
+            .filter(|_| incident.withdrawn < incident.peak.max(1));
+        match (until.map(|until| self.time_of_day(until)), incident.ending) {
+            (None, _) | (_, Some(Timing::Usual)) => start,
+            (Some(until), Some(Timing::Noticed)) => format!("{start}, recovery noticed at {until}"),
+            (Some(until), _) if is_noticed => format!("{start}, lasted to {until}"),
+            (Some(until), _) => format!("from {since} to {until}"),
+        }
     }
 
     /// Returns a sentence such as `rack=r7: 81 of 81 hosts down since 22:05 UTC, behind tor-r7`.
@@ -129,17 +157,10 @@ impl Locale {
             (IncidentKind::Slow, _) => "overloaded".to_owned(),
             (IncidentKind::Disputed, _) => "only partly reachable".to_owned(),
         };
-        let since = &headline.since_text;
-        let (count, time) = match incident.recovered {
-            Some(_) if incident.withdrawn >= incident.peak.max(1) => {
-                (incident.peak, format!("since {since}"))
-            }
-            Some(until) => (
-                incident.peak,
-                format!("from {since} to {}", self.time_of_day(until)),
-            ),
-            None => (incident.affected, format!("since {since}")),
-        };
+        let count = incident
+            .recovered
+            .map_or(incident.affected, |_| incident.peak);
+        let time = self.period(incident);
         if headline.kind == IncidentKind::Unwatched {
             return format!("{}; {} {time}", headline.lasting_cause(), hosts(count));
         }
@@ -223,6 +244,16 @@ fn repeats(incident: &Incident) -> Option<String> {
         (Pattern::Restarts, None) => format!("{} restarted in {time}", hosts(incident.repeats)),
         _ => format!("down {} times in {time}", incident.repeats + 1),
     })
+}
+
+/// Returns what the pings have shown beyond the measurement.
+fn diagnosis(incident: &Incident) -> Option<&'static str> {
+    match (incident.ending, incident.eased.or(incident.recovered)) {
+        (Some(Timing::Usual), _) => Some("the new delay now counts as usual"),
+        _ if !incident.has_dead_paths => None,
+        (_, None) => Some("some paths lose everything"),
+        (_, Some(_)) => Some("some paths lost everything"),
+    }
 }
 
 /// Returns what became of the members that did not recover.

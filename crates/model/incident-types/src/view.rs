@@ -6,7 +6,7 @@ use heartprobe_fleet::Fleet;
 use heartprobe_verdicts::cause::Cause;
 use probe_common::index::TargetIndex;
 
-use crate::{Domains, IncidentKind, Measurement, MeshFindings, Severity};
+use crate::{Domains, Edge, IncidentKind, Measurement, MeshFindings, Severity, Timing};
 
 /// The whole fleet at one moment.
 pub trait FleetView {
@@ -108,6 +108,16 @@ pub trait FleetView {
 
     /// Returns how much these hosts suffer from a symptom, if it has a measure and they show it.
     fn measure(&self, kind: IncidentKind, hosts: &[TargetIndex]) -> Option<Measurement>;
+
+    /// Returns when a symptom of these hosts began or ended; `None` if their verdicts tell that.
+    fn date(&self, _kind: IncidentKind, _hosts: &[TargetIndex], _edge: Edge) -> Option<Timing> {
+        None
+    }
+
+    /// Returns whether the loss of these hosts comes from paths that lose everything.
+    fn has_dead_paths(&self, _hosts: &[TargetIndex]) -> bool {
+        false
+    }
 
     /// Returns the faults that features report.
     fn findings(&self) -> Vec<Finding> {

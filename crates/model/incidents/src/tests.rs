@@ -16,4 +16,5 @@ mod scenarios;
 mod scopes;
 mod spreading;
 mod stages;
+mod steady_loss;
 mod world;

@@ -1,7 +1,7 @@
 //! Learns the usual round-trip time of a target, and detects when the target stays much slower. The state fits into one 64-bit word.
 //!
 //! The monitor learns a host's usual round-trip time from one sample every 30 s. Learning takes
-//! `slow_after`. It starts again after a restart of the monitor, unless the host was slow.
+//! `slow_after`. The monitor saves what it has learnt for its next run.
 //!
 //! A slow host recovers when it has been fast again for `slow_after`. If it stays slow for twelve
 //! times `slow_after`, an hour by default, the new level becomes the usual one and the incident
@@ -122,7 +122,8 @@ impl RttBaseline {
             };
             return self;
         }
-        if policy.is_high(rtt, decode(self.usual)) {
+        let is_high = policy.is_high(rtt, decode(self.usual));
+        if is_high {
             self.high = match self.evidence {
                 0 => sample,
                 _ => towards(self.high, sample, 4),
@@ -139,7 +140,8 @@ impl RttBaseline {
             (_, 0) | (0, ..SLOW_SAMPLES) => 0,
             (slow_for, _) => slow_for.saturating_add(1),
         };
-        if self.slow_for > ADOPTED {
+        // A target that is just recovering must not adopt the level that it has left.
+        if self.slow_for > ADOPTED && is_high {
             (self.usual, self.evidence, self.slow_for) = (self.high, 0, 0);
         }
         self
@@ -154,6 +156,21 @@ impl RttBaseline {
         } else {
             Slowness::Usual
         }
+    }
+
+    /// Returns whether there are high samples that normal ones have not outweighed yet.
+    pub const fn is_raised(self) -> bool {
+        self.evidence > 0
+    }
+
+    /// Returns whether the target is slow, and shows no sign of recovery.
+    pub const fn is_fully_raised(self) -> bool {
+        self.evidence >= SLOW_SAMPLES
+    }
+
+    /// Returns whether the sample after `before` has made a slow level the usual one.
+    pub const fn has_adopted(self, before: Self) -> bool {
+        before.slow_for >= ADOPTED && self.slow_for == 0 && self.usual == self.high
     }
 
     /// Returns the usual round-trip time, once it is known.

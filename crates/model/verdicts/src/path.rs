@@ -10,6 +10,9 @@ const MIN_DIFFERENCE: f64 = 0.2;
 /// The minimum difference in standard errors. Among a million targets with equal loss on all paths, only a few reach it.
 const MIN_STANDARD_ERRORS: f64 = 4.0;
 
+/// A path loses everything, or nothing, if that holds for this many of its latest pings.
+const STREAK: u32 = 8;
+
 /// The last 31 outcomes of a target's pings by one path. The newest is the lowest bit, which is set if the ping was lost. A set
 /// bit marks the end, above the oldest one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,6 +54,12 @@ impl PathHistory {
     #[inline]
     pub const fn has_loss(self) -> bool {
         !self.0.is_power_of_two()
+    }
+
+    /// Returns whether its latest pings were all lost, or all answered.
+    pub fn has_streak(self, is_lost: bool) -> bool {
+        let latest = if is_lost { !self.0 } else { self.0 };
+        latest.trailing_zeros().min(self.known()) >= STREAK
     }
 
     /// Returns how many outcomes it has.

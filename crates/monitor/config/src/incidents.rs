@@ -48,7 +48,7 @@ pub(super) fn read(top: &TopKeys<'_>, groups: &[Group]) -> IncidentSettings {
             .unwrap_or(default.max_open),
         loss_threshold: keys
             .loss_threshold
-            .percent(1)
+            .parse(parse_percent)
             .unwrap_or(default.loss_threshold),
         owner_label: keys.owner_label.parse(|name| match name {
             "target" | "service" => {
@@ -60,6 +60,15 @@ pub(super) fn read(top: &TopKeys<'_>, groups: &[Group]) -> IncidentSettings {
         slow: read_slow(&keys),
         severities: keys.severities.list(|rule| read_rule(rule, groups)),
         ..default
+    }
+}
+
+fn parse_percent(text: &str) -> Result<f64, String> {
+    match text.strip_suffix('%').map(str::parse) {
+        Some(Ok(percent @ 0.1..=100.0_f64)) => Ok(percent),
+        _ => Err(format!(
+            "invalid percentage {text:?}: expected 0.1% to 100%, with the percent sign"
+        )),
     }
 }
 

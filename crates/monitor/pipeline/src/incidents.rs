@@ -8,6 +8,7 @@
 //! an update.
 
 mod changes;
+mod delays;
 mod gray;
 mod obstacles;
 mod pauses;
@@ -27,9 +28,7 @@ use std::{
 
 use heartprobe_cluster::outages::OutageBoard;
 use heartprobe_feature::worker::Worker;
-use heartprobe_incidents::{
-    Changes, FleetView as _, IncidentKind, Role, Severity, Step, Tracker, text::Locale,
-};
+use heartprobe_incidents::{Changes, FleetView as _, Role, Severity, Step, Tracker, text::Locale};
 use heartprobe_live::{incidents::archive, parent_windows::CutBoard, snapshot::Live};
 use heartprobe_metrics::{MonitorMetrics, Unfit};
 use heartprobe_os::{
@@ -94,12 +93,12 @@ pub async fn start(
             IncidentStorage::start(folder, readable_by, has_state.then(|| tracker.open()))
         })
         .transpose()?;
-    let mut paths = paths.unwrap_or_default();
-    paths.is_loss_reported = tracker
-        .open()
-        .iter()
-        .any(|own| own.headline.kind == IncidentKind::Loss);
-    let gray = GrayFailures::new(paths, &live, clock::unix_millis());
+    let gray = GrayFailures::new(
+        paths.unwrap_or_default(),
+        &tracker.open(),
+        &live,
+        clock::unix_millis(),
+    );
     let driver = IncidentDriver {
         unwatched: Unwatched::new(metrics.clone(), cluster.clone()),
         live,
@@ -162,7 +161,9 @@ impl IncidentDriver {
             }
         }
         if let Some(storage) = self.storage.as_mut().filter(|_| self.has_judged) {
-            storage.save_last(&self.tracker, &|| self.gray.save(&self.live));
+            storage.save_last(&self.tracker, &|| {
+                self.gray.save_last(&self.live, clock::unix_millis())
+            });
         }
     }
 
@@ -203,7 +204,8 @@ impl IncidentDriver {
         if role == Role::Unable && self.has_judged && self.cluster.is_some() {
             self.gray.isolated = Some(Instant::now());
         }
-        self.gray.refresh(&self.live, &overview, &settings, time);
+        self.gray
+            .refresh(&self.live, &overview, &settings, Instant::now(), time);
         let changed = self.gray.take_changed();
         let mut view = LiveView::new(
             overview,
@@ -246,7 +248,7 @@ impl IncidentDriver {
         self.has_judged |= role != Role::Unable;
         if let Some(storage) = self.storage.as_mut().filter(|_| self.has_judged) {
             storage.save(&self.tracker, &changes, view.fleet().is_large(), &|| {
-                self.gray.save(&self.live)
+                self.gray.save(&self.live, time)
             });
         }
         log(&changes);

@@ -92,6 +92,14 @@ impl Paths {
         Some(WorstPath { path, loss })
     }
 
+    /// Returns whether one path of a target loses everything while another one works.
+    pub fn has_dead_path(&self, target: TargetIndex) -> bool {
+        [true, false].into_iter().all(|is_lost| {
+            let mut histories = self.of(target).iter();
+            histories.any(|bits| PathHistory::from_bits(bits.load(Relaxed)).has_streak(is_lost))
+        })
+    }
+
     /// Returns the fraction of lost pings on each path of a target; `None` for a path without pings.
     pub fn losses(&self, target: TargetIndex) -> impl Iterator<Item = Option<f64>> {
         let histories = self.of(target).iter();

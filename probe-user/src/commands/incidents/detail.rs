@@ -107,6 +107,8 @@ fn timeline(incident: &IncidentDetail, now: &ZonedDateTime) -> Vec<[String; 2]> 
                 "none affected; hosts were removed or are in maintenance".to_owned()
             }
             (_, 0) if report.continued => "continued in another incident".to_owned(),
+            (_, 0) if report.is_now_usual() => "the new delay now counts as usual".to_owned(),
+            (_, 0) if report.ending.is_some() => "recovery noticed".to_owned(),
             (_, 0) => "recovered".to_owned(),
             (_, count) if report.is_of_restarts() => format!("{} restarted", number(count)),
             (0, affected) => format!("opened: {} affected", number(affected)),
@@ -114,7 +116,13 @@ fn timeline(incident: &IncidentDetail, now: &ZonedDateTime) -> Vec<[String; 2]> 
         };
         (&milestone.time, event)
     });
-    let events = [(&report.since, "first symptom".to_owned())]
+    let [is_noticed, _] = report.are_only_noticed();
+    let first = if is_noticed {
+        "noticed"
+    } else {
+        "first symptom"
+    };
+    let events = [(&report.since, first.to_owned())]
         .into_iter()
         .chain(milestones)
         .chain(report.ended.iter().map(|time| (time, "closed".to_owned())));

@@ -69,11 +69,14 @@ impl<'a> Entry<'a> {
 
     /// Returns the word that it begins with.
     fn status(&self) -> String {
+        let report = &self.notice.report;
         match self.action {
-            ActionPhase::End if self.notice.report.has_recovered() => "RESOLVED".to_owned(),
+            ActionPhase::End if report.has_recovered() && !report.is_now_usual() => {
+                "RESOLVED".to_owned()
+            }
             ActionPhase::End => "CLOSED".to_owned(),
             ActionPhase::Start if self.notice.update => "UPDATE".to_owned(),
-            ActionPhase::Start => self.notice.report.severity.name().to_uppercase(),
+            ActionPhase::Start => report.severity.name().to_uppercase(),
         }
     }
 

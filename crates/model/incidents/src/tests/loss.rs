@@ -1,6 +1,6 @@
 //! Loss of scopes, from single pings to incidents, at the default interval.
 
-use std::{collections::VecDeque, ops::Range, sync::Arc};
+use std::{collections::VecDeque, ops::Range, sync::Arc, time::Duration};
 
 use heartprobe_fleet::Fleet;
 use heartprobe_time::Moment;
@@ -137,6 +137,7 @@ impl Run {
             let losing: Vec<_> = pings
                 .filter(|&(host, pings)| has_recent_loss(pings) && !fleet.dead.contains(&host))
                 .collect();
+            fleet.finder.set_time(Duration::from_secs(self.seconds));
             fleet.scopes = fleet.finder.find(
                 &fleet.domains,
                 &losing,

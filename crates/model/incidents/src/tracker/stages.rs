@@ -17,6 +17,7 @@ use super::{
     },
     inventory::Inventory,
     life_cycle::{
+        dating,
         findings::{self, Findings},
         group_alerts,
         ledger::Ledger,
@@ -117,6 +118,7 @@ impl Stages {
         }
 
         // 5. Life cycle.
+        dating::update(step, &mut self.ledger);
         self.findings.step(step, &mut self.ledger);
         self.paths.step(step, &mut self.ledger, &self.clocks);
         self.ledger.publish(step)

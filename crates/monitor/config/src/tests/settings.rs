@@ -166,7 +166,7 @@ fn settings_of_loss_and_mtu_are_read() {
             slow.margin.as_secs(),
             slow.after.as_secs()
         ),
-        (4, 1.5, 0, 60)
+        (4.0, 1.5, 0, 60)
     );
 }
 
@@ -199,4 +199,28 @@ fn wrong_settings_of_loss_and_mtu_are_refused() {
             "{said}"
         );
     }
+}
+
+#[test]
+fn slow_rise_and_fractional_loss_threshold_are_read() {
+    let text = |keys| format!("incidents: {{{keys}}}\ngroups: [{{name: a, targets: [192.0.2.1]}}]");
+    for (keys, expected) in [
+        ("slow_rise: 20ms, loss_threshold: 0.5%", (Some(20), 0.5)),
+        ("slow_rise: off", (None, 2.0)),
+    ] {
+        let settings = read(&text(keys)).unwrap().incidents;
+        let rise = settings.slow.rise.map(|rise| rise.as_millis());
+        assert_eq!((rise, settings.loss_threshold), expected);
+    }
+    for keys in [
+        "loss_threshold: 0.5",
+        "loss_threshold: NaN%",
+        "loss_threshold: 0%",
+    ] {
+        assert!(
+            says(&text(keys)).contains("expected 0.1% to 100%"),
+            "{keys}"
+        );
+    }
+    assert!(says(&text("slow_rise: 0s")).contains("incidents.slow_rise"));
 }

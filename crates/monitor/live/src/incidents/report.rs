@@ -6,7 +6,7 @@ use std::{
 };
 
 use heartprobe_incident_types::{
-    Evidence, Incident, IncidentKind, MeshScope, Pattern, Reference, Rule, Severity,
+    Evidence, Incident, IncidentKind, MeshScope, Pattern, Reference, Rule, Severity, Timing,
 };
 use serde::{Deserialize, Serialize};
 
@@ -60,6 +60,13 @@ pub struct IncidentReport {
     pub since: String,
     /// When its last host recovered, apart from those that continue in another incident; `null`: not yet.
     pub until: Option<String>,
+    /// For loss, delay and MTU: `dated` if the pings changed at `since`, or `noticed` if the
+    /// monitor only noticed the change then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub onset: Option<String>,
+    /// The same for `until`, or `usual` if the delay has stayed and counts as usual from then on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ending: Option<String>,
     /// When it was closed; `null`: it is open.
     pub ended: Option<String>,
     /// What points to its cause.
@@ -77,6 +84,16 @@ impl IncidentReport {
     /// Returns whether it is over because hosts have recovered. Stragglers are in `successors`.
     pub fn has_recovered(&self) -> bool {
         self.until.is_some() && !self.has_withdrawn() && !self.continued
+    }
+
+    /// Returns whether it is over only because its delay now counts as usual.
+    pub fn is_now_usual(&self) -> bool {
+        self.ending.as_deref() == Some(Timing::Usual.name())
+    }
+
+    /// Returns for `since` and `until` whether the monitor only noticed the change then.
+    pub fn are_only_noticed(&self) -> [bool; 2] {
+        [&self.onset, &self.ending].map(|timing| timing.as_deref() == Some(Timing::Noticed.name()))
     }
 
     /// Returns whether it is about a fault of the monitor, or about a group as a whole.
@@ -138,7 +155,12 @@ impl From<&Incident> for IncidentReport {
             url: headline.url.clone(),
             labels: headline.labels.clone(),
             since: rfc3339(headline.since),
-            until: incident.recovered.map(rfc3339),
+            until: incident.until().map(rfc3339),
+            onset: incident.onset.map(|onset| onset.name().to_owned()),
+            ending: incident
+                .recovered
+                .and(incident.ending)
+                .map(|ending| ending.name().to_owned()),
             ended: headline.ended.map(rfc3339),
             evidence: incident.evidence.clone(),
             follows: incident.follows.clone(),

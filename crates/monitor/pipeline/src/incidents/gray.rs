@@ -1,20 +1,20 @@
 //! Finds gray failures, which change no verdict: loss, round-trip times far above the usual ones, and MTU black holes.
 
 use std::{
-    sync::Arc,
+    sync::{Arc, Weak},
     time::{Duration, Instant},
 };
 
 use foldhash::HashMap;
 use heartprobe_fleet::Fleet;
 use heartprobe_incidents::{
-    HostCondition, IncidentKind, IncidentSettings, Measurement, Symptom,
+    Domains, Edge, HostCondition, Incident, IncidentKind, IncidentScope, IncidentSettings,
+    Measurement, Symptom, Timing,
     loss::{self, LossFinder},
 };
 use heartprobe_live::{
     maintenance::window_of_host, overview::Overview, readings::TargetReading, snapshot::Live,
 };
-use heartprobe_os::clock;
 use heartprobe_rows::{marks::union, path_quality::MtuStatus};
 use heartprobe_verdicts::{
     baseline::{RttBaseline, Slowness},
@@ -22,12 +22,15 @@ use heartprobe_verdicts::{
 };
 use probe_common::index::TargetIndex;
 
-use super::saved_paths::SavedPaths;
+use super::{delays::Delays, saved_paths::SavedPaths};
 
 /// The pause between two searches is so many times as long as the last one took, within these limits.
 const PAUSE: u32 = 200;
 const SHORTEST_PAUSE: Duration = Duration::from_millis(900);
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);
+
+/// How long a lossy scope of the last run has to show its loss again.
+const RESUME_TIME: Duration = Duration::from_mins(2);
 
 /// A measurement looks at so many hosts at most.
 const MOST_MEASURED: usize = 2_000;
@@ -39,8 +42,15 @@ pub struct GrayFailures {
     /// The hosts of each scope that loses pings.
     pub lossy_scopes: Vec<Vec<TargetIndex>>,
     finder: LossFinder,
+    /// The result of [`loss::with_zones`], and the index and the topology that it was given.
+    zones: Option<Domains>,
+    zones_of: (Weak<Domains>, Vec<String>),
     /// The paths of the last run whose targets are not in the fleet yet.
     earlier: SavedPaths,
+    /// The lossy scopes of the last run. They count as known until they have a trend again.
+    earlier_scopes: Vec<IncidentScope>,
+    delays: Delays,
+    first_search: Option<Instant>,
     fleet: Arc<Fleet>,
     own_fleet: Arc<Fleet>,
     /// The hosts of these fleets that this monitor does not ping; `None` until they are needed.
@@ -54,11 +64,20 @@ pub struct GrayFailures {
 }
 
 impl GrayFailures {
-    /// Continues with the paths of the last run at `time`, ms since the Unix epoch.
-    pub fn new(mut earlier: SavedPaths, live: &Live, time: u64) -> Self {
-        earlier.restore(live, &live.fleet.load_full(), time);
+    /// Continues with the paths and the `open` incidents of the last run at `time`, ms since the
+    /// Unix epoch.
+    pub fn new(mut earlier: SavedPaths, open: &[Arc<Incident>], live: &Live, time: u64) -> Self {
+        let lossy = open
+            .iter()
+            .filter(|own| own.headline.kind == IncidentKind::Loss);
+        earlier.is_loss_reported = lossy.clone().next().is_some();
+        let lasting = lossy.filter(|own| own.recovered.is_none());
+        let mut delays = Delays::default();
+        earlier.restore(live, &live.fleet.load_full(), &mut delays, time);
         Self {
             earlier,
+            earlier_scopes: lasting.map(|own| own.headline.scope.clone()).collect(),
+            delays,
             ..Self::default()
         }
     }
@@ -69,17 +88,57 @@ impl GrayFailures {
     }
 
     /// Returns what the next run needs.
-    pub fn save(&self, live: &Live) -> SavedPaths {
-        if self.conditions.is_empty() {
+    pub fn save(&self, live: &Live, time: u64) -> SavedPaths {
+        if self.conditions.is_empty() && self.delays.rises.is_empty() {
             return self.earlier.clone();
         }
         let overview = live.overview();
-        let readings = self
+        let failing = self
             .conditions
             .keys()
             .filter_map(|&host| overview.reading(host));
+        let rises = &self.delays.rises;
+        let readings = failing
+            .filter(|reading| !rises.contains_key(&reading.index))
+            .chain(rises.keys().filter_map(|&host| overview.own.reading(host)));
         self.earlier
-            .with(&overview.own.fleet, readings, clock::unix_millis())
+            .with(&overview.own.fleet, readings, &self.delays, time)
+    }
+
+    /// The same when the monitor stops. A rise may come before its next sample.
+    pub fn save_last(&self, live: &Live, time: u64) -> SavedPaths {
+        self.save(live, time)
+            .with_baselines(live, &self.delays, time)
+    }
+
+    /// Returns when a gray failure of these hosts began or ended, as their pings show at `time`.
+    pub fn date(
+        &self,
+        overview: &Overview<'_>,
+        kind: IncidentKind,
+        hosts: &[TargetIndex],
+        edge: Edge,
+        time: u64,
+    ) -> Option<Timing> {
+        let readings = sample(overview, hosts);
+        match kind {
+            IncidentKind::Slow => {
+                let own: Vec<_> = readings.iter().map(|reading| reading.index).collect();
+                self.delays.date(&own, edge)
+            }
+            IncidentKind::Loss => {
+                let interval = median(readings.iter().map(|reading| reading.class.interval))?;
+                let alike = readings
+                    .iter()
+                    .filter(|reading| reading.class.interval == interval);
+                let histories: Vec<_> = alike.map(|reading| reading.loss().pings()).collect();
+                let age = loss::age_of(edge, &histories, interval);
+                Some(age.map_or(Timing::Noticed, |age| {
+                    Timing::Dated(time.saturating_sub(age.as_millis() as u64))
+                }))
+            }
+            _ => Some(Timing::Noticed),
+        }
     }
 
     /// Searches again if that is due. `time` is in ms since the Unix epoch.
@@ -88,9 +147,9 @@ impl GrayFailures {
         live: &Live,
         overview: &Overview<'_>,
         settings: &IncidentSettings,
+        began: Instant,
         time: u64,
     ) {
-        let began = Instant::now();
         let is_same_fleet = Arc::ptr_eq(&self.fleet, &overview.fleet)
             && Arc::ptr_eq(&self.own_fleet, &overview.own.fleet);
         if !is_same_fleet {
@@ -99,13 +158,20 @@ impl GrayFailures {
         } else if self.next_search.is_some_and(|next| began < next) {
             return;
         }
-        self.earlier.restore(live, &overview.own.fleet, time);
+        self.earlier
+            .restore(live, &overview.own.fleet, &mut self.delays, time);
+        let uptime = began - *self.first_search.get_or_insert(began);
+        self.finder.set_time(uptime);
+        if uptime < RESUME_TIME {
+            self.finder.resume(&self.earlier_scopes);
+        }
         let is_sample_due = self
             .last_sample
             .is_none_or(|last| began - last >= settings.slow.sample_interval());
         if is_sample_due {
             self.last_sample = Some(began);
-            sample_round_trips(live, overview, settings);
+            self.delays
+                .sample(&live.observed, &overview.own.fleet, &settings.slow, time);
         }
         let before = std::mem::take(&mut self.conditions);
         self.search(live, overview, settings, time);
@@ -200,11 +266,17 @@ impl GrayFailures {
         }
         if self.finder.is_needed(losing.len()) {
             let domains = live.incidents.domains(&overview.fleet);
+            let index = Arc::downgrade(&domains);
+            if !self.zones_of.0.ptr_eq(&index) || self.zones_of.1 != settings.topology {
+                self.zones = loss::with_zones(&domains, &settings.topology);
+                self.zones_of = (index, settings.topology.clone());
+            }
+            let domains = self.zones.as_ref().unwrap_or(&domains);
             let not_pinged = self.not_pinged.get_or_insert_with(|| not_pinged(overview));
             let excluded = union(&[not_pinged, &without_evidence(overview, &troubled)]);
             self.lossy_scopes =
                 self.finder
-                    .find(&domains, &losing, &excluded, settings.loss_threshold);
+                    .find(domains, &losing, &excluded, settings.loss_threshold);
             let found = self.lossy_scopes.iter().flatten();
             self.conditions
                 .extend(found.map(|&host| (host, symptom(IncidentKind::Loss))));
@@ -250,21 +322,33 @@ fn not_pinged(overview: &Overview<'_>) -> Vec<TargetIndex> {
     hosts.filter(|host| !is_pinged[host.get()]).collect()
 }
 
-fn sample_round_trips(live: &Live, overview: &Overview<'_>, settings: &IncidentSettings) {
-    let fleet = &overview.own.fleet;
-    for (index, target) in fleet.iter() {
-        let mut policy = settings.slow;
-        // The time of a connection includes the server's work, which varies by more than a path.
-        if fleet.class_of(target).probe.is_connection() {
-            policy.rise = None;
-        }
-        if let (seq @ 1.., rtt) = live.observed.pong(index) {
-            let rtt = Duration::from_nanos(rtt);
-            live.observed
-                .quality
-                .learn(index, |baseline| baseline.after(seq, rtt, &policy));
+/// Returns the readings of some of these hosts, whose pings stand for those of all.
+fn sample<'a>(overview: &'a Overview<'_>, hosts: &[TargetIndex]) -> Vec<TargetReading<'a>> {
+    hosts
+        .iter()
+        .step_by(hosts.len().div_ceil(MOST_MEASURED).max(1))
+        .filter_map(|&host| overview.reading(host))
+        .filter(is_evidence)
+        .collect()
+}
+
+/// Returns whether paths that lose everything explain most of the loss of these hosts.
+pub fn has_dead_paths(overview: &Overview<'_>, hosts: &[TargetIndex]) -> bool {
+    let (mut explained, mut all) = (0, 0);
+    for reading in sample(overview, hosts) {
+        let lost = reading.loss().pings().count_ones();
+        all += lost;
+        if overview
+            .own
+            .live
+            .observed
+            .paths
+            .has_dead_path(reading.index)
+        {
+            explained += lost;
         }
     }
+    2 * explained > all
 }
 
 /// Returns how much some hosts suffer from a gray failure.
@@ -274,15 +358,7 @@ pub fn measure(
     kind: IncidentKind,
     hosts: &[TargetIndex],
 ) -> Option<Measurement> {
-    let sample = hosts
-        .iter()
-        .step_by(hosts.len().div_ceil(MOST_MEASURED).max(1));
-    let readings = || {
-        sample
-            .filter_map(|&host| overview.reading(host))
-            .filter(is_evidence)
-            .collect::<Vec<_>>()
-    };
+    let readings = || sample(overview, hosts);
     match kind {
         IncidentKind::Loss => {
             // The last traces of loss that has ended are not its rate.
@@ -346,3 +422,6 @@ fn median<T: Ord + Copy>(values: impl Iterator<Item = T>) -> Option<T> {
     values.sort_unstable();
     values.get(values.len() / 2).copied()
 }
+
+#[cfg(test)]
+mod tests;

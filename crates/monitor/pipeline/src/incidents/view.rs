@@ -11,8 +11,8 @@ use std::{
 use heartprobe_cluster::{faults::UNWATCHED_AFTER, outages::OutageBoard};
 use heartprobe_fleet::{Class, Fleet};
 use heartprobe_incidents::{
-    Domains, Finding, FleetView, HostCondition, IncidentKind, Measurement, MeshFindings,
-    ServiceFault, SharedMembers, Symptom,
+    Domains, Edge, Finding, FleetView, HostCondition, IncidentKind, Measurement, MeshFindings,
+    ServiceFault, SharedMembers, Symptom, Timing,
 };
 use heartprobe_live::{
     maintenance::{MaintenanceWindows, window_of_host},
@@ -389,6 +389,14 @@ impl FleetView for LiveView<'_> {
 
     fn measure(&self, kind: IncidentKind, hosts: &[TargetIndex]) -> Option<Measurement> {
         gray::measure(self.gray, &self.overview, kind, hosts)
+    }
+
+    fn date(&self, kind: IncidentKind, hosts: &[TargetIndex], edge: Edge) -> Option<Timing> {
+        self.gray.date(&self.overview, kind, hosts, edge, self.time)
+    }
+
+    fn has_dead_paths(&self, hosts: &[TargetIndex]) -> bool {
+        gray::has_dead_paths(&self.overview, hosts)
     }
 
     fn cause(&self, host: TargetIndex) -> Option<Cause> {

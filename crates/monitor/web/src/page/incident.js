@@ -79,12 +79,15 @@ function facts(incident) {
  * @param {object} incident
  * @returns {(string | HTMLElement)[][]}
  */
-function course({ since: began, timeline, ended, rule, withdrawn, continued }) {
-    const over = continued ? 'continued in another incident' : 'recovered';
+function course({ since: began, timeline, ended, rule, withdrawn, continued, onset, ending }) {
+    const noticed = ending === 'usual' ? 'the new delay now counts as usual' : 'recovery noticed';
+    const recovered = ending ? noticed : 'recovered';
+    const over = continued ? 'continued in another incident' : recovered;
+    const first = onset === 'noticed' ? 'noticed' : 'first symptom';
     const none = withdrawn > 0 ? 'none affected; hosts were removed or are in maintenance' : over;
     const what = rule === 'restarts' ? 'restarted' : 'affected';
     const size = ({ affected }, at) => (affected === 0 ? none : `${at === 0 ? 'opened: ' : ''}${number(affected)} ${what}`);
-    const rows = [[began, 'first symptom'], ...timeline.map((step, at) => [step.time, size(step, at)]), [ended, 'closed']];
+    const rows = [[began, first], ...timeline.map((step, at) => [step.time, size(step, at)]), [ended, 'closed']];
     return rows.filter(([time]) => time).map(([time, event]) => [since({ since: time }), event]);
 }
 

@@ -388,6 +388,12 @@ fn measure(step: &Step<'_>, open: &mut OpenIncident) {
     if let Some(measured) = step.view.measure(headline.kind, &members).filter(is_news) {
         open.edit().measurement = Some(measured);
     }
+    if open.headline().kind == IncidentKind::Loss
+        && !open.incident.has_dead_paths
+        && step.view.has_dead_paths(&members)
+    {
+        open.edit().has_dead_paths = true;
+    }
 }
 
 /// Records where the path to a dead member ends. Traces start in the order of deaths, so any member
