@@ -124,6 +124,13 @@ mod tests {
     }
 
     #[test]
+    fn gateway_does_not_fill_an_empty_address() {
+        let list =
+            parse("Name\tIP\tGateway\tNote\na\t192.0.2.2\t192.0.2.1\nb\t\t192.0.2.9\tspare\n");
+        assert_eq!(hosts(&list), ["a=192.0.2.2"]);
+    }
+
+    #[test]
     fn words_of_other_files_do_not_become_hosts() {
         for (text, cause) in [
             (

@@ -144,8 +144,12 @@ impl Layout {
 }
 
 /// Returns whether runs of tabs align the columns, as in a typed list. In a spreadsheet's export they
-/// stand for empty cells, and all rows have the same length.
+/// stand for empty cells: all rows have the same length, or each column has a heading.
 pub fn is_aligned(rows: &[Row]) -> bool {
+    let headings = find_header(rows, None).map_or(0, |header| rows[header].filled().count());
+    if rows.iter().all(|row| row.cells.len() <= headings) {
+        return false;
+    }
     let varies = |measure: fn(&Row) -> Option<usize>| {
         let rows = rows
             .iter()
