@@ -131,6 +131,13 @@ mod tests {
     }
 
     #[test]
+    fn short_names_with_remarks_are_a_list() {
+        for text in ["nas ; a remark\n", "nas | cellar\ntv | hall\n"] {
+            assert_eq!(hosts(&parse(text))[0], "nas", "{text}");
+        }
+    }
+
+    #[test]
     fn words_of_other_files_do_not_become_hosts() {
         for (text, cause) in [
             (

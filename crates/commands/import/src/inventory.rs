@@ -85,7 +85,7 @@ pub fn read(text: &str, expected: Expected<'_>, group: &mut ImportedGroup) -> Re
             {
                 return Err("the table has headings, but no rows".to_owned());
             }
-            has_headings |= layout::is_headed_table(&rows, delimiter);
+            has_headings |= layout::is_headed_table(text, &rows, delimiter);
             has_columns |= rows
                 .iter()
                 .any(|row| !row.is_comment() && row.cells.len() > 1);

@@ -168,14 +168,18 @@ pub fn is_aligned(rows: &[Row]) -> bool {
 }
 
 /// Returns whether these rows are a table with headings, and no list of hosts with remarks.
-pub fn is_headed_table(rows: &[Row], delimiter: u8) -> bool {
+pub fn is_headed_table(text: &str, rows: &[Row], delimiter: u8) -> bool {
     let rows = || rows.iter().filter(|row| !row.is_comment());
     let split = || rows().filter(|row| row.filled().count() > 1);
-    let Some(first) = split().next().map(|row| row.cell(0)) else {
+    let Some((line, first)) = split().next().map(|row| (row.line, row.cell(0))) else {
         return false;
     };
     let is_known = NAMES.contains(&&*key(first));
-    let has_headings = if delimiter == b'\t' {
+    let word = (1_u64..)
+        .zip(text.lines())
+        .find(|&(number, _)| number == line)
+        .and_then(|(_, text)| text.split_whitespace().next());
+    let has_headings = if word.is_none_or(|word| !word.contains(char::from(delimiter))) {
         // As a list, a first column of single words is read correctly.
         is_known && split().any(|row| row.cell(0).contains(' '))
     } else {
