@@ -58,6 +58,16 @@ pub(super) fn changes_since(
     changes
 }
 
+/// Resets the clocks of removed hosts, or the next host with that number would inherit an outage.
+pub(super) fn forget_removed(clocks: &mut [OutageClock], old: &Fleet, new: &Fleet) {
+    for (host, clock) in (0..).map(TargetIndex).zip(clocks) {
+        let key = |fleet: &Fleet| fleet.target(host).map(|target| fleet.key_of(target));
+        if *clock != OutageClock::UP && key(old) != key(new) {
+            *clock = OutageClock::UP;
+        }
+    }
+}
+
 /// For how long a host has been `critical`, or that it is in an outage.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct OutageClock(u16);
@@ -119,6 +129,7 @@ impl OutageClock {
 #[cfg(test)]
 mod tests {
     use State::{Critical, Dead, Up};
+    use heartprobe_fleet::{Name, Target};
     use heartprobe_verdicts::availability::{StateChange, StateTimeline};
 
     use super::*;
@@ -166,6 +177,23 @@ mod tests {
             }
         }
         down.round() as u64
+    }
+
+    #[test]
+    fn new_host_inherits_no_outage() {
+        let fleet = |names: &[&str]| {
+            let targets = names.iter().map(|&name| Target {
+                name: Name::Given(name.to_owned().into()),
+                ..Target::default()
+            });
+            Fleet::of_group("web", targets.map(Some).collect())
+        };
+        let mut clocks = [OutageClock::DOWN; 3];
+        forget_removed(&mut clocks, &fleet(&["a", "b", "c"]), &fleet(&["a", "d"]));
+        assert_eq!(
+            clocks,
+            [OutageClock::DOWN, OutageClock::UP, OutageClock::UP]
+        );
     }
 
     #[test]

@@ -88,6 +88,7 @@ impl Sampler {
     pub fn sample(&mut self, live: &Live, due: u64) {
         let (snapshot, settings) = (live.snapshot(), live.incidents.settings.load_full());
         if !Arc::ptr_eq(&self.fleet, &snapshot.fleet) || self.topology != settings.topology {
+            downtime::forget_removed(&mut self.clocks, &self.fleet, &snapshot.fleet);
             let changed = snapshot.fleet.changes_since(&self.fleet);
             let changed = changed.filter(|_| self.topology == settings.topology);
             (self.fleet, self.topology) = (snapshot.fleet.clone(), settings.topology.clone());
