@@ -33,14 +33,20 @@ pub fn of_sources(root: &Path) -> io::Result<String> {
         collect(root, Path::new(source), &mut files)?;
     }
     files.sort();
-    let mut hash = Sha256::new();
+    let mut content = Vec::new();
     for file in files {
         for part in [file.as_bytes(), &fs::read(root.join(&file))?] {
-            hash.update((part.len() as u64).to_be_bytes());
-            hash.update(part);
+            content.extend((part.len() as u64).to_be_bytes());
+            content.extend(part);
         }
     }
-    Ok(format!("{:x}", hash.finalize()))
+    Ok(sha256(&content))
+}
+
+/// Returns the SHA-256 of `content` as 64 hex digits.
+pub fn sha256(content: &[u8]) -> String {
+    let hash: [u8; 32] = Sha256::digest(content).into();
+    hash.map(|byte| format!("{byte:02x}")).concat()
 }
 
 /// Returns the digest next to the committed object; `None` if there is none yet.

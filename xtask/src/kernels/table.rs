@@ -3,7 +3,6 @@
 use std::{fmt, fs, path::Path};
 
 use anyhow::{Context as _, Result};
-use sha2::{Digest as _, Sha256};
 
 use crate::digest;
 
@@ -64,7 +63,7 @@ fn cells(line: &str) -> Vec<&str> {
 /// Returns the SHA-256 of the committed object.
 fn object(root: &Path) -> Result<String> {
     let object = fs::read(root.join(digest::OBJECT)).context(digest::OBJECT)?;
-    Ok(format!("{:x}", Sha256::digest(object)))
+    Ok(digest::sha256(&object))
 }
 
 #[cfg(test)]

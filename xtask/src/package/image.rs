@@ -10,7 +10,6 @@ use std::{
 
 use anyhow::{Context as _, Result};
 use serde_json::{Value, json};
-use sha2::{Digest as _, Sha256};
 
 use super::{
     VERSION,
@@ -194,7 +193,7 @@ fn layer(root: &Path, programs: &Programs, output: &Path) -> Result<(Vec<u8>, St
 }
 
 fn digest(content: &[u8]) -> String {
-    format!("sha256:{:x}", Sha256::digest(content))
+    format!("sha256:{}", crate::digest::sha256(content))
 }
 
 /// A folder in the OCI image layout.
