@@ -29,6 +29,8 @@ pub struct ResolvedName {
     pub ttl: Duration,
     /// Set if a query may have failed, so that preferable addresses may be missing.
     pub doubt: Option<Unresolved>,
+    /// Set if only the AAAA query failed, which matters only to a host that is probed by IPv6.
+    pub ipv6_failure: Option<Unresolved>,
 }
 
 impl ResolvedName {

@@ -194,6 +194,10 @@ impl Names {
                 doubt: Some(reason),
                 ..
             }) if known.is_certain || loses_ipv4 => Err(reason),
+            Ok(ResolvedName {
+                ipv6_failure: Some(reason),
+                ..
+            }) if known.is_certain && ipv4.is_none() => Err(reason),
             answer => answer,
         };
         known.earliest = answer.is_ok().then(|| now + MIN_TTL.max(known.interval));

@@ -9,7 +9,7 @@ use hickory_resolver::{
 use tokio::time::timeout;
 
 use super::{
-    LookupResult, RecordType, System, Unresolved,
+    LookupResult, RecordType, ResolvedName, System, Unresolved,
     servers::NameServers,
     system::{LOOKUP_TIMEOUT, usable},
 };
@@ -55,7 +55,7 @@ impl System {
         let name = Name::from_ascii(name).map_err(|error| self.no_answer(&error))?;
         let (mut doubt, mut missing) = (None, Unresolved::NoSuchName);
         for name in self.full_names(&name) {
-            let (mut all, mut valid_until) = (Vec::new(), None);
+            let (mut all, mut valid_until, mut ipv6_failure) = (Vec::new(), None, None);
             let v4 = addresses(dns, name.clone(), RecordType::A);
             let v6 = addresses(dns, name, RecordType::AAAA);
             let (v4, v6) = tokio::join!(v4, v6);
@@ -67,14 +67,18 @@ impl System {
                     }
                     Err(error) if error.is_nx_domain() => {}
                     Err(error) if error.is_no_records_found() => missing = Unresolved::NoAddress,
-                    // Some servers never answer AAAA queries. That does not matter if the name already has other addresses.
                     Err(error) if all.is_empty() => doubt = Some(self.no_answer(&error)),
-                    Err(_) => {}
+                    // Some servers never answer AAAA queries, so the A records stay certain.
+                    Err(error) => ipv6_failure = Some(self.no_answer(&error)),
                 }
             }
             if !all.is_empty() {
                 let ttl = valid_until.map(|until| until.saturating_duration_since(Instant::now()));
-                return usable(all, ttl.unwrap_or_default(), doubt);
+                let found = usable(all, ttl.unwrap_or_default(), doubt)?;
+                return Ok(ResolvedName {
+                    ipv6_failure,
+                    ..found
+                });
             }
         }
         Err(doubt.unwrap_or(missing))
@@ -358,6 +362,7 @@ mod tests {
             let found = system.addresses(name).await.unwrap();
             assert_eq!(found.addresses, [address], "{name}");
             assert_eq!(found.doubt.is_none(), is_certain, "{name}");
+            assert_eq!(found.ipv6_failure.is_some(), address.is_ipv4(), "{name}");
         }
         let gone = system.addresses("gone.example.org.").await;
         assert_eq!(gone, Err(Unresolved::NoSuchName));

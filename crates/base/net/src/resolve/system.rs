@@ -154,6 +154,7 @@ pub(super) fn usable(
             addresses,
             ttl,
             doubt,
+            ipv6_failure: None,
         }),
         Some(reason) => Err(Unresolved::Unusable(reason.into())),
         None => Err(Unresolved::NoAddress),

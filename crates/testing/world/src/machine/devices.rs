@@ -79,12 +79,14 @@ impl World {
                 addresses: vec![fleet::address(host, true).into()],
                 ttl: DNS_TTL,
                 doubt: Some(Unresolved::NoAnswer("one query timed out".into())),
+                ipv6_failure: None,
             });
         }
         Ok(ResolvedName {
             addresses: vec![self.state.addresses.of(host).into()],
             ttl: DNS_TTL,
             doubt: None,
+            ipv6_failure: None,
         })
     }
 }

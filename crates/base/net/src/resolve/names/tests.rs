@@ -16,6 +16,7 @@ fn found(address: &str, ttl: Duration) -> ResolvedName {
         addresses,
         ttl,
         doubt: None,
+        ipv6_failure: None,
     }
 }
 
@@ -108,6 +109,20 @@ fn half_an_answer_moves_no_host() {
 }
 
 #[test]
+fn failed_aaaa_query_holds_only_a_host_that_is_probed_by_ipv6() {
+    for (first, probed) in [("2001:db8::1", "2001:db8::1"), ("192.0.2.1", "192.0.2.2")] {
+        let mut names = names(&["a.example"], Instant::now());
+        look_up(&mut names, Ok(found(first, MINUTE)));
+        let half = ResolvedName {
+            ipv6_failure: Some(Unresolved::NoAnswer("timeout".into())),
+            ..found("192.0.2.2", MINUTE)
+        };
+        look_up(&mut names, Ok(half));
+        assert_eq!(names.addresses().get("a.example"), probed.parse().ok());
+    }
+}
+
+#[test]
 fn name_with_only_doubtful_answers_moves_but_never_from_ipv4_to_ipv6() {
     let mut names = names(&["pi.local"], Instant::now());
     let [a, b, c, d] = ["192.0.2.1", "192.0.2.2", "2001:db8::1", "2001:db8::2"];
@@ -124,6 +139,7 @@ fn name_with_only_doubtful_answers_moves_but_never_from_ipv4_to_ipv6() {
             addresses: ips(answer),
             ttl: MINUTE,
             doubt: Some(Unresolved::NoAnswer("refused".into())),
+            ipv6_failure: None,
         };
         look_up(&mut names, Ok(doubtful));
         assert_eq!(
@@ -245,6 +261,7 @@ fn name_vanishes_only_when_dns_withdraws_its_address() {
         addresses: vec![[192, 0, 2, 1].into()],
         ttl: MIN_TTL,
         doubt: None,
+        ipv6_failure: None,
     };
     let timeout = Unresolved::NoAnswer("timed out".into());
     assert!(!has_vanished(Err(Unresolved::NoSuchName)));
