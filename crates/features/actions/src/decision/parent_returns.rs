@@ -6,7 +6,7 @@
 use std::{collections::HashMap, sync::Arc};
 
 use heartprobe_fleet::Fleet;
-use heartprobe_live::{overview::Overview, verdicts::Verdict};
+use heartprobe_live::{overview::Overview, parent_windows::GRACE, verdicts::Verdict};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::State;
 use probe_common::index::{ClassIndex, TargetIndex};
@@ -26,7 +26,7 @@ struct Parent {
 }
 
 impl Parent {
-    /// Takes a verdict, and returns whether it is a return. A first answer is one only if the
+    /// Takes a verdict, and returns whether it counts as a return. A first answer does only if the
     /// monitor `may_have_missed` the silence.
     fn follow(&mut self, verdict: Verdict, may_have_missed: impl FnOnce() -> bool) -> bool {
         let answers = match verdict.state() {
@@ -36,10 +36,13 @@ impl Parent {
         };
         let before = self.answers.replace(answers);
         let is_back = answers && before.map_or_else(may_have_missed, |answered| !answered);
-        if is_back {
+        // A switch may reboot twice, and hides its hosts again only once it is dead.
+        let is_recent = self.returned.is_some_and(|at| verdict.since() < at + GRACE);
+        let counts = is_back || is_recent && !answers && before == Some(true);
+        if counts {
             self.returned = Some(verdict.since());
         }
-        is_back
+        counts
     }
 }
 
@@ -123,12 +126,23 @@ mod tests {
             ("up critical up", 1),
             ("dead pending up unknown overloaded up", 2),
         ] {
-            let mut parent = Parent::default();
+            let (mut parent, mut now) = (Parent::default(), Moment(0));
             let found = states.split(' ').filter(|name| {
                 let state = State::from_name(name).unwrap();
-                parent.follow(Verdict::new(state, &Cause::Answers, Moment(0)), || false)
+                now = now + 2 * GRACE;
+                parent.follow(Verdict::new(state, &Cause::Answers, now), || false)
             });
             assert_eq!(found.count(), returns, "{states}");
         }
+    }
+
+    #[test]
+    fn second_reboot_prolongs_the_wait_once() {
+        let (mut parent, mut now) = (Parent::default(), Moment(0));
+        let counted = [State::Dead, State::Up, State::Critical, State::Dead].map(|state| {
+            now = now + GRACE / 2;
+            parent.follow(Verdict::new(state, &Cause::Answers, now), || false)
+        });
+        assert_eq!(counted, [false, true, true, false]);
     }
 }
