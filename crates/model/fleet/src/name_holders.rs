@@ -50,7 +50,7 @@ impl NameHolders<'_> {
     }
 }
 
-const fn has_given_name(target: &Target) -> bool {
+pub(super) const fn has_given_name(target: &Target) -> bool {
     matches!(target.name, Name::Given(_) | Name::Alias(_))
 }
 

@@ -9,6 +9,7 @@ use probe_common::index::{ClassIndex, TargetIndex};
 
 use super::{
     ChunkedVec, Class, Fleet, Group, Identity, NameHolders, Target,
+    name_holders::has_given_name,
     numbers::{Numbers, hash},
 };
 
@@ -97,7 +98,12 @@ impl Fleet {
 
     /// Removes the duplicates of a target within its group. The holder of the name stays, or else the
     /// first. Returns a message and the former index for each duplicate with another endpoint.
-    pub fn drop_repeated(&mut self, holders: NameHolders<'_>) -> Vec<(TargetIndex, String)> {
+    /// Namesakes with services that `share_list` get none, because its reader has reported them.
+    pub fn drop_repeated(
+        &mut self,
+        holders: NameHolders<'_>,
+        share_list: impl Fn(TargetIndex, TargetIndex) -> bool,
+    ) -> Vec<(TargetIndex, String)> {
         let fleet = &*self;
         let keys = fleet
             .iter()
@@ -115,10 +121,16 @@ impl Fleet {
                 .filter(|(_, other)| fleet.identity(other) == who)
                 .collect();
             all.sort_by_cached_key(|(_, target)| holders.claim(fleet, target));
+            let (kept, holder) = all[0];
             for &(index, target) in &all[1..] {
                 repeated.push(index);
-                let [host, other] = [target, all[0].1].map(Target::endpoint);
-                if host != other {
+                let [host, other] = [target, holder].map(Target::endpoint);
+                let is_reported = share_list(index, kept)
+                    && target.name.text() == holder.name.text()
+                    && [target, holder]
+                        .into_iter()
+                        .all(|own| has_given_name(own) && !fleet.class_of(own).services.is_empty());
+                if host != other && !is_reported {
                     let name = target.label();
                     let what = format!(
                         "duplicate name {name}: it is also that of {other}, so {host} is not probed"

@@ -117,7 +117,7 @@ fn settle_names(
         list_of(index).map_or_else(String::new, |list| lists[list].1.display().to_string())
     });
     let mut found: BTreeMap<usize, (String, usize)> = BTreeMap::new();
-    for (index, what) in fleet.drop_repeated(holders) {
+    for (index, what) in fleet.drop_repeated(holders, |one, other| list_of(one) == list_of(other)) {
         // Targets of the configuration were compared when it was read.
         if let Some(list) = list_of(index) {
             found.entry(list).or_insert((what, 0)).1 += 1;

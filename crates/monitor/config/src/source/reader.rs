@@ -62,6 +62,8 @@ pub struct ListReader<'a> {
     /// The names that relabel rules have given, where `NAME@ENDPOINT` cannot make them distinct:
     /// those of the virtual hosts at one endpoint.
     names: HashMap<(Box<str>, Endpoint), NamedTarget>,
+    /// The first target with services of each given name: its text as listed, and its endpoint.
+    service_hosts: HashMap<Box<str>, (Box<str>, Endpoint)>,
     /// Whether some target was valid, or was dropped by a rule.
     has_valid_target: bool,
     skipped: Problems,
@@ -89,6 +91,7 @@ impl<'a> ListReader<'a> {
                 .collect(),
             texts: HashSet::default(),
             names: HashMap::default(),
+            service_hosts: HashMap::default(),
             has_valid_target: false,
             skipped: Problems::new(file),
             refusal: None,
@@ -247,7 +250,7 @@ impl<'a> ListReader<'a> {
 
     /// Adds a target if it can be probed.
     fn add(&mut self, target: &ListedTarget<'_>, labels: &LabelSet, path: &Path<'_>) {
-        match self.check(target, labels) {
+        match self.check(target, labels, path) {
             Ok(()) => self.has_valid_target = true,
             Err(ItemError::Wrong(what)) => return self.skipped.add(target.place, path, what),
             Err(ItemError::TooMany(what)) => {
@@ -258,7 +261,12 @@ impl<'a> ListReader<'a> {
         self.listing.push(target, labels);
     }
 
-    fn check(&mut self, target: &ListedTarget<'_>, labels: &LabelSet) -> Result<(), ItemError> {
+    fn check(
+        &mut self,
+        target: &ListedTarget<'_>,
+        labels: &LabelSet,
+        path: &Path<'_>,
+    ) -> Result<(), ItemError> {
         self.trial.all.clear();
         // Numbering the labels of a large list takes time, and only overrides can make them invalid.
         let labels = self
@@ -273,7 +281,22 @@ impl<'a> ListReader<'a> {
         };
         let name = tried.name.unwrap_or_default();
         let class = &self.trial.classes[tried.class.get()];
-        // Only the whole fleet knows which of several endpoints holds a name.
+        if !class.services.is_empty() {
+            let (first, (host, port)) = self
+                .service_hosts
+                .entry(name.clone())
+                .or_insert_with(|| ((*target.text).into(), (tried.host.clone(), tried.port)));
+            if (host.id(), *port) != (tried.host.id(), tried.port) {
+                // Both stay in the listing, because only the fleet knows which holds the name.
+                let what = format!(
+                    "duplicate name {name}: it is also that of {first}, so {} is not probed; if \
+                     it had the name before, {first} is skipped instead",
+                    target.text
+                );
+                self.skipped.add(target.place, path, what);
+                return Ok(());
+            }
+        }
         if class.http.is_none() {
             return Ok(());
         }

@@ -85,14 +85,19 @@ fn invalid_label_costs_no_target() {
 #[test]
 fn name_with_services_belongs_to_its_first_host() {
     let list = "- {targets: [192.0.2.1, 192.0.2.2], labels: {__name: web}}";
-    let group = format!("services: [sql], {NAMED}");
-    let (targets, _) = listed(&group, "a.yml", list).unwrap();
+    let (targets, skipped) = listed(&format!("services: [sql], {NAMED}"), "a.yml", list).unwrap();
     assert_eq!(targets, ["web 5"]);
-    let group = format!("file_sd_configs: [{{files: [t/a.yml]}}], {group}");
+    assert!(skipped.concat().contains("192.0.2.2 is not probed"));
+}
+
+#[test]
+fn namesake_with_services_in_one_list_is_reported_only_as_skipped() {
+    let list = "- {targets: [192.0.2.1, 192.0.2.2], labels: {__name: web}}";
+    let group = format!("file_sd_configs: [{{files: [t/a.yml]}}], services: [sql], {NAMED}");
     let (_folder, mut config) = folder(&group, &[("a.yml", list)]);
     let lists = config.read_lists(false).unwrap();
-    let said = config.find_duplicate_names(&lists).concat();
-    assert!(said.contains("192.0.2.2 is not probed"), "{said}");
+    assert_eq!(lists[0].skipped, 1);
+    assert_eq!(config.find_duplicate_names(&lists).concat(), "");
 }
 
 #[test]
