@@ -28,7 +28,7 @@ use super::{ServiceSession, Services};
 struct OtherSender {
     /// Whether it sends from the address of a namesake.
     is_listed: bool,
-    /// The boot in its newest beat; 0 if that is not known.
+    /// The boot in its newest beat; 0 if that is not known, or may be outdated.
     boot: u32,
     /// Whether it has had the boot of the service's last beat.
     shares_boot: bool,
@@ -129,12 +129,15 @@ impl Services {
                 Moment(newest.at),
                 other.policy.limits(newest.session).timeout,
             );
-            let is_beating = now < (at + timeout).max(other.memory.restart.until(newest.seq));
+            let is_restarting = now < other.memory.restart.until(newest.seq);
+            let is_beating = is_restarting || now < at + timeout;
+            // After a planned reboot, pongs carry the new boot before the service has started.
+            let may_have_rebooted = is_restarting && sessions.state(number) != State::Dead;
             // Containers share a boot, but their senders run side by side.
             let has_overlapped = !is_unheard && other.since + timeout < Moment(last.at);
             let sender = OtherSender {
                 is_listed: other.sends_from_own_address(),
-                boot,
+                boot: if may_have_rebooted { 0 } else { boot },
                 shares_boot: boot == row.boot() || other.memory.senders.latest(row.boot()) != 0,
                 booted: boot_time(boot, sender_nanos(newest.time), at),
             };

@@ -172,6 +172,23 @@ fn unheard_service_is_not_in_doubt_if_pongs_show_another_machine() {
 }
 
 #[test]
+fn planned_reboot_does_not_make_a_second_address_another_machine() {
+    let mut world = listed(&["db", "db"]);
+    world.receive(sent(8, 200), 1);
+    world.receive(
+        Message {
+            target: 120_000,
+            ..sent(8, 201)
+        },
+        1,
+    );
+    let host = &world.rows[0];
+    assert!(host.record(host.open(), 1_000, false, 0, 9));
+    assert!(doubts(&world, 300)[0]);
+    assert!(!doubts(&world, 900)[0]);
+}
+
+#[test]
 fn new_sender_at_another_address_excuses_silence_unless_it_is_another_host() {
     for (boot, uptime, source, expected) in [
         (9, 900, NAT, true),
