@@ -202,9 +202,7 @@ async fn get_latency(
         let [since, until] = [times.start, times.end].map(|time| time * 1_000);
         let found = incidents::find(&shared, Some(since), INCIDENTS, move |incident| {
             incident.headline.since < until
-                && incident
-                    .recovered
-                    .is_none_or(|recovered| recovered >= since)
+                && incident.until().is_none_or(|end| end >= since)
                 && subject.has(incident)
         });
         report.incidents = found

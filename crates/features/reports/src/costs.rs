@@ -14,7 +14,7 @@ const COSTLIEST: usize = 10;
 pub(super) fn period(incident: &Incident) -> Range<u64> {
     incident.headline.since
         ..incident
-            .recovered
+            .until()
             .or(incident.headline.ended)
             .unwrap_or(u64::MAX)
 }

@@ -218,3 +218,25 @@ fn rows(
         })
         .collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use heartprobe_incident_types::{Headline, IncidentScope, Severity, Timing};
+
+    use super::*;
+
+    #[test]
+    fn delay_belongs_to_no_period_after_its_shown_end() {
+        let mut incident = Incident::new(Headline::draft(
+            IncidentKind::Slow,
+            IncidentScope::Other,
+            Severity::Warning,
+            0,
+            300_000,
+        ));
+        incident.ending = Some(Timing::Dated(600_000));
+        incident.recovered = Some(900_000);
+        assert!(is_degradation_in(&incident, &(500_000..800_000)));
+        assert!(!is_degradation_in(&incident, &(700_000..800_000)));
+    }
+}
