@@ -22,7 +22,7 @@ use std::{
     time::Duration,
 };
 
-use heartprobe_metrics::MonitorMetrics;
+use heartprobe_metrics::{MonitorMetrics, Receive};
 use heartprobe_net::{
     network::Link,
     udp::{Inbox, Outbox, ReceivedDatagram, Rejection, Socket, Watch},
@@ -257,19 +257,29 @@ impl SocketEngine {
     ) {
         let mut rest = Vec::new();
         self.rate.add(targets.len(), clock::monotonic());
+        let is_batched = self.rate.is_high() || self.has_ebpf();
         for batch in targets.chunks(BATCH) {
             let mut waited = Duration::ZERO;
             for &target in batch {
                 let row = &rows[target];
                 if !self.stage(target, row, classes[row.class()].probe) {
                     rest.push(target);
-                } else if !self.rate.is_high() {
+                } else if !is_batched {
                     self.flush(&mut waited, departures);
                 }
             }
             self.flush(&mut waited, departures);
         }
         *targets = rest;
+    }
+
+    /// Returns whether every interface in use has the programs, which stamp a ping as it leaves.
+    fn has_ebpf(&self) -> bool {
+        let engines = self.metrics.engines();
+        !engines.is_empty()
+            && engines
+                .iter()
+                .all(|engine| engine.receive != Receive::Socket)
     }
 
     /// Opens the next ping of a target, and puts it into the outbox of its family and port. Returns `false` if the target has no
