@@ -1,28 +1,11 @@
 //! Collects the samples of one series during a step.
 
+use heartprobe_rows::packed_rtt::PackedRtt;
+
 use crate::{PERCENTILES, Summary};
 
 /// The maximum number of round-trip times per step. Beyond it, a random sample is kept.
 const MOST_RTTS: usize = 1_024;
-
-/// A round-trip time as a floating-point number of 16 bits, because each rack keeps hundreds.
-/// Packing keeps the order, and loses under 0.05 %, which is far less than the stored steps do.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct PackedRtt(u16);
-
-impl PackedRtt {
-    const FRACTION_BITS: u32 = 11;
-
-    const fn new(nanos: u32) -> Self {
-        let shift = (nanos | 1).ilog2().saturating_sub(Self::FRACTION_BITS);
-        Self(((shift << Self::FRACTION_BITS) + (nanos >> shift)) as u16)
-    }
-
-    const fn nanos(self) -> u32 {
-        let shift = (self.0 as u32 >> Self::FRACTION_BITS).saturating_sub(1);
-        (self.0 as u32 - (shift << Self::FRACTION_BITS)) << shift
-    }
-}
 
 /// What a host was when it was sampled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,7 +53,7 @@ impl Samples {
             .leading_zeros()
             >= self.halvings
         {
-            self.rtts.push(PackedRtt::new(rtt));
+            self.rtts.push(PackedRtt::new(rtt.into()));
         }
         if self.rtts.len() >= MOST_RTTS {
             self.rtts.sort_unstable();
@@ -118,18 +101,5 @@ impl Samples {
 fn percentile(rtts: &[PackedRtt], percent: u8) -> u32 {
     let rank = rtts.len() * usize::from(percent);
     let [lower, upper] = [rank - 1, rank].map(|rank| rtts[rank / 100].nanos());
-    lower.midpoint(upper)
-}
-
-#[test]
-fn packed_times_keep_their_order_and_three_digits() {
-    let growing = std::iter::successors(Some(0_u32), |own| own.checked_add(1 + own / 5_000));
-    let times: Vec<_> = growing.chain([u32::MAX]).collect();
-    assert!(times.is_sorted_by_key(|&time| PackedRtt::new(time)));
-    for time in times {
-        assert!(
-            time - PackedRtt::new(time).nanos() <= time / 2_000,
-            "{time}"
-        );
-    }
+    lower.midpoint(upper) as u32
 }
