@@ -4,7 +4,7 @@ import { addressOf, selectorOf } from './address.js';
 import { ask } from './api.js';
 import { maintenanceCommand } from './command.js';
 import { lastEvents } from './events.js';
-import { delayText, lossText } from './measures.js';
+import { delayText, jitterText, lossText } from './measures.js';
 import { pagingSentence } from './paging.js';
 import { pings } from './pings.js';
 import { askSmoke, smokeSection, smokeSignature } from './smoke.js';
@@ -112,7 +112,7 @@ function properties(found) {
         ['last round trip', found.rtt_seconds !== null && delayText(found.rtt_seconds)],
         ['spent in the host', hostTime(found)],
         ['usual round trip', found.usual_rtt_seconds !== null && milliseconds(found.usual_rtt_seconds)],
-        ['jitter', delayText(found.jitter_seconds)],
+        ['jitter', jitterText(found)],
         ['loss', lossText(found.loss)],
         ['round trips', rtt && Object.entries(rtt).map(within).join(', ')],
         ['pings', pings && `${number(pings.sent)} sent, ${number(pings.answered)} answered, ${number(pings.late)} of these late`],
