@@ -58,6 +58,23 @@ impl Fleet {
     /// Returns the sorted keys of `NAME@ADDRESS` for the discovered hosts that have a name. A large
     /// fleet lists only its parents, and the names that are repeated.
     pub fn name_holders(&self) -> Vec<u64> {
+        self.holders_among(|_| true)
+    }
+
+    /// Works like [`Self::name_holders`], but keeps the `earlier` holders. A missing one may be in
+    /// an unread list, so the hosts that could stand in for it get no equal claim.
+    pub fn name_holders_with(&self, earlier: &[u64]) -> Vec<u64> {
+        let mut keys = self.name_holders();
+        if earlier.iter().any(|key| keys.binary_search(key).is_err()) {
+            keys = self.holders_among(|own| !self.is_incomplete(&self.group_of(own).name));
+            keys.extend(earlier);
+            keys.sort_unstable();
+            keys.dedup();
+        }
+        keys
+    }
+
+    fn holders_among(&self, is_wanted: impl Fn(&Target) -> bool) -> Vec<u64> {
         let classes = (0..self.classes.len()).map(|class| ClassIndex(class as u16));
         let parents: BTreeSet<_> = classes
             .flat_map(|class| self.parents(class))
@@ -67,9 +84,9 @@ impl Fleet {
         let is_repeated = |target: &Target| {
             !repeated.is_empty() && repeated.binary_search(&hash(&Identity::of(target))).is_ok()
         };
-        let named = self
-            .iter()
-            .filter(|(_, own)| own.origin == Origin::Listed && has_given_name(own));
+        let named = self.iter().filter(|(_, own)| {
+            own.origin == Origin::Listed && has_given_name(own) && is_wanted(own)
+        });
         let keys = named.filter_map(|(index, target)| {
             if self.plain_name(target).is_some() {
                 return Some(self.key_of(target));

@@ -38,11 +38,14 @@ struct Saved {
     keys: Vec<u64>,
 }
 
+/// A fleet, and the earlier holders to keep.
+type Update = (Arc<Fleet>, Arc<[u64]>);
+
 /// Follows the fleet until it is dropped.
 pub(super) struct SavedHolders {
     /// The holders of the last run, until all discovery sources are read.
     pub(super) earlier: Arc<[u64]>,
-    fleets: watch::Sender<Arc<Fleet>>,
+    fleets: watch::Sender<Update>,
 }
 
 impl SavedHolders {
@@ -51,7 +54,7 @@ impl SavedHolders {
             FILE.parse_json(&json, |own: &Saved| own.format)
         });
         let earlier: Arc<[u64]> = saved.await.map(|own| own.keys.into()).unwrap_or_default();
-        let (fleets, changes) = watch::channel(Arc::default());
+        let (fleets, changes) = watch::channel(Update::default());
         tokio::spawn(save(folder.to_owned(), earlier.clone(), changes));
         Self { earlier, fleets }
     }
@@ -60,21 +63,22 @@ impl SavedHolders {
         // The holder of a name may be in a list that is still unread.
         if fleet.unread.is_empty() {
             self.earlier = Arc::default();
-            self.fleets.send_replace(fleet.clone());
         }
+        self.fleets
+            .send_replace((fleet.clone(), self.earlier.clone()));
     }
 }
 
-async fn save(folder: PathBuf, mut on_disk: Arc<[u64]>, mut fleets: watch::Receiver<Arc<Fleet>>) {
+async fn save(folder: PathBuf, mut on_disk: Arc<[u64]>, mut fleets: watch::Receiver<Update>) {
     let failures = FailureLog::new(&MESSAGES);
     while failures.is_failing() || fleets.changed().await.is_ok() {
-        let fleet = fleets.borrow_and_update().clone();
+        let (fleet, earlier) = fleets.borrow_and_update().clone();
         let (path, before) = (folder.clone(), on_disk.clone());
         let written = threads::run(move || {
             threads::lower_priority();
             let saved = Saved {
                 format: FILE.format,
-                keys: fleet.whole().name_holders(),
+                keys: fleet.whole().name_holders_with(&earlier),
             };
             if *saved.keys != *before {
                 FILE.replace_json(&path, &saved)?;

@@ -136,3 +136,22 @@ fn stored_key_follows_its_host_when_a_namesake_comes_or_leaves() {
         assert_eq!(labels(new, found.iter().map(TargetIndex)), expected);
     }
 }
+
+#[test]
+fn unread_list_keeps_earlier_holders_and_gives_them_no_rival() {
+    let mut fleet = gateways("192.0.2.1, 192.0.2.2", &Fleet::default());
+    let (holders, missing) = (fleet.name_holders(), 0);
+    assert!(!holders.is_empty());
+    let unread = |group: &str| heartprobe_fleet::UnreadList {
+        group: group.into(),
+        source: "b.yml".into(),
+        is_loading: false,
+    };
+    fleet.unread = [unread("another")].into();
+    let both = fleet.name_holders_with(&[missing]);
+    assert_eq!(both[0], missing);
+    assert_eq!(both[1..], holders[..]);
+    fleet.unread = [unread("a")].into();
+    assert_eq!(fleet.name_holders_with(&[]), holders);
+    assert_eq!(fleet.name_holders_with(&[missing]), [missing]);
+}
