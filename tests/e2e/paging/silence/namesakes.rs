@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use heartprobe_tests::service::Service;
+use heartprobe_tests::{behaviour::signed_lie, service::Service};
 use serde_json::json;
 
 use super::*;
@@ -301,5 +301,57 @@ fn page_of_a_dead_service_stays_open_while_a_namesake_makes_it_unknown() {
         );
         let _rome = beat(rome, 2);
         assert!(eventually(WITHIN, || affected() == 0), "{}", daemon.log());
+    }
+}
+
+#[test]
+fn page_of_a_second_address_resolves_only_by_its_boot_and_hides_no_second_outage() {
+    require_root!();
+    // Boot 0 is no evidence, and boot 2 is another machine.
+    for (boot, left) in [(1, 0), (0, 1), (2, 1)] {
+        let (net, files) = (Net::new(), folder());
+        let [first, second] = ["198.19.0.1", "198.19.0.2"];
+        let _hosts = [("a", first, 1), ("b", second, boot)].map(|(name, address, boot)| {
+            list(files.path(), name, &[("dual", address)]);
+            let host = Host::start(&net.fleet, address);
+            host.now(signed_lie(move |pong| pong.boot = boot));
+            host
+        });
+        let groups = ["a", "b"]
+            .map(|name| group(name, "services: [sql], incident_after: 0s"))
+            .concat();
+        let config =
+            format!("{PAGER}{DEFAULTS}incidents: {{resolve_after: 1s}}\ngroups:\n{groups}");
+        let pager = Pager::start(&[&net.monitor]);
+        let daemon = Daemon::run_in(files, &net.monitor, &config);
+        let affected = || {
+            daemon
+                .scrape()
+                .sum("heartprobe_incident_affected", &[("severity", "critical")])
+        };
+        assert!(eventually(WITHIN, || affected() == 2), "{}", daemon.log());
+        pager.until(&["start critical"]);
+
+        let sender = Service::of("dual", "sql")
+            .from(first)
+            .tells(0, 1)
+            .start(&net.fleet);
+        assert!(
+            eventually(WITHIN, || affected() == left),
+            "{}",
+            daemon.log()
+        );
+        assert!(
+            !eventually(Duration::from_secs(10), || affected() != left),
+            "{}",
+            daemon.log()
+        );
+        if boot == 0 {
+            pager.until(&["unwatched=namesakes"]);
+            let starts = || pager.with("start critical").len();
+            let before = starts();
+            drop(sender);
+            assert!(eventually(WITHIN, || starts() > before), "{}", daemon.log());
+        }
     }
 }

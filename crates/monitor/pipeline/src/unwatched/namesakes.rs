@@ -57,7 +57,8 @@ fn describe(snapshot: &Snapshot<'_>, now: Moment) -> Option<String> {
     };
     Some(format!(
         "{}/{}{more} shares its name with another target, and the source address does not show \
-         which heartbeats are its own; give each host its own name",
+         which heartbeats are its own; give each host its own name, or list a single host only \
+         at the address it sends from. Until then its page may stay open",
         first.group, first.target
     ))
 }

@@ -28,8 +28,38 @@ impl LiveView<'_> {
 
     pub(super) fn lacks_verdict(&self, host: TargetIndex, service: &str) -> bool {
         self.services(host).any(|(verdict, own)| {
-            *own.name == *service && matches!(verdict.state(), State::Unknown | State::Pending)
+            *own.name == *service
+                && matches!(verdict.state(), State::Unknown | State::Pending)
+                && !self.is_up_at_another_address(own)
         })
+    }
+
+    /// Returns whether a namesake has this service up, under the boot of this host's own pongs.
+    /// Containers share a boot too, so a service that has had its own sender must return itself.
+    fn is_up_at_another_address(&self, service: &Service) -> bool {
+        // Rows are numbered by this monitor's own part of the fleet.
+        let (fleet, observed) = (&self.overview.own.fleet, &self.live.observed);
+        let (rows, sessions) = (observed.table.rows(), &observed.sessions);
+        let Some(host) = self.overview.reading(service.target) else {
+            return false;
+        };
+        let service_on = |target: TargetIndex| {
+            let mut services = fleet.services_of(target);
+            services.find_map(|(number, own)| (own.identity == service.identity).then_some(number))
+        };
+        let boot = rows[host.index].boot();
+        let knows_boot = host.class.pinged && host.answers() && boot != 0;
+        let is_unheard = service_on(host.index).is_some_and(|own| {
+            sessions.state(own) == State::Unknown && sessions.memory(own).is_none()
+        });
+        if !knows_boot || !is_unheard {
+            return false;
+        }
+        let namesakes = fleet.named(&host.target.label().to_string());
+        namesakes
+            .into_iter()
+            .filter_map(service_on)
+            .any(|other| sessions.state(other).is_up() && sessions.row(rows, other).boot() == boot)
     }
 
     fn is_excused(&self, service: &Service) -> bool {
