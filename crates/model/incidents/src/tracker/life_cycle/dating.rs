@@ -12,7 +12,7 @@ use crate::{
     tracker::values::{OpenIncident, Step},
 };
 
-/// Hosts can count as lossy for this long after a repair, which their pings then no longer show.
+/// Single hosts can count as lossy or slow for this much longer than the others after a repair.
 const AFTERMATH: Duration = Duration::from_mins(6);
 
 pub fn update(step: &Step<'_>, ledger: &mut Ledger) {
@@ -90,6 +90,13 @@ fn date_end(step: &Step<'_>, open: &mut OpenIncident) {
         (Some(Timing::Usual), _) => return,
         (Some(Timing::Dated(time)), Some(Timing::Noticed)) if step.age_of(time) < AFTERMATH => {
             return;
+        }
+        // A few spikes delay the recovery of single hosts, which must not move the end for all.
+        (Some(Timing::Dated(time)), Some(Timing::Dated(later)))
+            if kind == IncidentKind::Slow
+                && Duration::from_millis(later.abs_diff(time)) < AFTERMATH =>
+        {
+            incident.ending
         }
         (_, Some(Timing::Dated(time))) if time < incident.headline.since => Some(Timing::Noticed),
         (_, ending) => ending,
