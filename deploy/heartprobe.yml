@@ -13,9 +13,9 @@
 # How many threads probe: as many as it takes, or 1 to 8.
 #probers: auto
 
-# Not a default: each host is pinged from four ports in turn, so a bad member of a link bundle shows.
-# A firewall on the way then keeps four flows for each host, and not one.
-source_ports: 4
+# To see a dead member of a link bundle, ping each host from four ports in turn. A firewall on the
+# way then keeps four flows for each host, and its stale sessions can page as loss.
+# source_ports: 4
 
 # DSCP of the pings, 0 to 63.
 #dscp: 0

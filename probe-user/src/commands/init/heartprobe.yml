@@ -5,9 +5,9 @@
 keys:
   current: key
 
-# Not a default: each host is pinged from four ports in turn, so a bad member of a link bundle shows.
-# A firewall on the way then keeps four flows for each host, and not one.
-source_ports: 4
+# To see a dead member of a link bundle, ping each host from four ports in turn. A firewall on the
+# way then keeps four flows for each host, and its stale sessions can page as loss.
+# source_ports: 4
 
 incidents:
   slow_rise: 20ms         # not a default: warn when hosts stay this much slower than usual
