@@ -382,7 +382,10 @@ fn files_are_as_small_as_documented() {
     run.save(folder.path());
     let service = size("counters.gz") / u64::from(HOSTS) - hosts[1];
     let are_small = hosts[0] <= 15 && hosts[1] <= 20 && service <= 40;
-    assert!(are_small, "{hosts:?}, {service} bytes: docs/upgrading.md");
+    assert!(
+        are_small,
+        "{hosts:?}, {service} bytes: docs/internals/formats.md"
+    );
 }
 
 /// Both files of a run that has counted something, packed.

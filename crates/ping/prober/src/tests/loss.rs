@@ -136,7 +136,7 @@ fn lost_heartbeats_make_few_zombies() {
     assert!(without > 300 && with * 20 < without, "{with} of {without}");
 }
 
-/// Prints the table of `docs/loss.md`.
+/// Prints the table "Bursts of loss" of `docs/internals/benchmarks.md`.
 #[test]
 #[ignore = "takes minutes: cargo xtask simulate"]
 fn false_deaths_by_loss() {
