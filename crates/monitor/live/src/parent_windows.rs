@@ -170,7 +170,7 @@ impl Tally {
     /// Returns whether more hosts fell silent together than still answer. If another host has fallen
     /// silent since, they count only if they stopped answering after the window `began`. Otherwise
     /// unused addresses would hide each death behind a parent that ignores pings.
-    fn is_mostly_silent(mut self, overview: &Overview<'_>, began: SystemTime) -> bool {
+    fn has_silent_majority(mut self, overview: &Overview<'_>, began: SystemTime) -> bool {
         let times = self.silent.iter().map(|&(since, _)| since);
         let last = times.clone().max();
         if self.others == 0 || times.filter(|&at| Some(at + GRACE) >= last).count() > self.others {
@@ -224,7 +224,7 @@ fn cutting_parents(overview: &Overview<'_>) -> (Vec<TargetIndex>, Duration) {
     }
     let cutting = by_parent.into_iter().filter_map(|(parent, tally)| {
         let began = overview.maintenance.get(&parent)?.since;
-        tally.is_mostly_silent(overview, began).then_some(parent)
+        tally.has_silent_majority(overview, began).then_some(parent)
     });
     (cutting.collect(), detection)
 }
