@@ -40,13 +40,7 @@ pub fn draw(frame: &mut Frame<'_>, area: Rect, view: &TopView, answer: &TopAnswe
         return;
     }
     let names = targets.iter().map(|target| &*target.id.target);
-    let (widths, rows): (_, Vec<_>) = if view.mode != TopMode::Fleet {
-        let room = rest(area, &[STATE, TIMES + MIN_SPARKLINE]);
-        let name = widest(names, usize::from(room).max(NAME / 2));
-        let rest = rest(area, &[STATE, name]);
-        let rows = targets.iter().map(|target| ping_row(target, name, rest));
-        (vec![STATE, name], rows.collect())
-    } else {
+    let (widths, rows): (_, Vec<_>) = if view.mode == TopMode::Fleet {
         let name = widest(names, NAME);
         let room = usize::from(rest(area, &[STATE, name, AGE, TIMES]));
         let group = widest(
@@ -59,6 +53,12 @@ pub fn draw(frame: &mut Frame<'_>, area: Rect, view: &TopView, answer: &TopAnswe
             .iter()
             .map(|target| fleet_row(target, [group, name, rest]));
         (widths, rows.collect())
+    } else {
+        let room = rest(area, &[STATE, TIMES + MIN_SPARKLINE]);
+        let name = widest(names, usize::from(room).max(NAME / 2));
+        let rest = rest(area, &[STATE, name]);
+        let rows = targets.iter().map(|target| ping_row(target, name, rest));
+        (vec![STATE, name], rows.collect())
     };
     // Over rows that are cut, the headings would stand above the wrong figures.
     if rest(area, &widths) >= TIMES && targets.iter().any(|target| times(target).is_some()) {

@@ -70,7 +70,7 @@ fn same_failure_gets_one_start_and_one_end() {
         |_, next| next.headline.kind = IncidentKind::Service,
         |first, _| first.headline.kind = IncidentKind::Unwatched,
         |first, next| {
-            (first.affected, first.peak, next.headline.rule) = (900, 900, Rule::StillDown)
+            (first.affected, first.peak, next.headline.rule) = (900, 900, Rule::StillDown);
         },
         |first, next| {
             make_short(first, "fewer hosts than min_up work");
