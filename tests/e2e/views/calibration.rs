@@ -3,6 +3,7 @@
 
 mod links;
 mod panels;
+mod paths;
 mod truth;
 
 use std::{
