@@ -51,6 +51,12 @@ fn states() -> [Panel; 2] {
 
 fn network() -> [Panel; 6] {
     let counters = HOST.during("[$__rate_interval]");
+    // A dead or unknown host keeps its worst path for minutes. A zombie (5) still answers.
+    let path_loss = format!(
+        "{} unless min_over_time({}[$__interval]) >= 4 != 5",
+        peak(&of_host("target_path_loss_ratio")),
+        of_host("target_state")
+    );
     [
         graph("Round-trip time", "Only the newest pong of each scrape counts. A silent host has a gap.", "s")
             .query("median ({{instance}})", &HOST.rtt(0.5))
@@ -71,7 +77,7 @@ fn network() -> [Panel; 6] {
         .query("back ({{instance}})", &HOST.mean("return_delay_seconds")),
         lines("Broken path", "Loss on the worst of several paths to the host. Empty if all paths are equally good.")
             .unit("percentunit")
-            .query("loss ({{instance}})", &peak(&of_host("target_path_loss_ratio"))),
+            .query("loss ({{instance}})", &path_loss),
     ]
 }
 
