@@ -327,7 +327,11 @@ fn incident_of_slow_hosts_says_that_replies_come_after_the_timeout() {
         for host in &hosts {
             host.now(slow(Duration::from_millis(1_300)));
         }
-        daemon.until_logged_times("replies come after the timeout", 1, Duration::from_mins(1));
+        daemon.until_logged_times(
+            "replies came after the timeout at first",
+            1,
+            Duration::from_mins(1),
+        );
         let host = crate::paging::incidents::json(&daemon, "targets/test/198.19.0.1");
         assert!(
             host["overdue_rtt_seconds"].as_f64() >= Some(1.299),

@@ -181,7 +181,8 @@ fn reply_too_late(facts: &Facts<'_>, hosts: &[TargetIndex]) -> bool {
 }
 
 fn cause(facts: &Facts<'_>, decision: &Decision, total: u32) -> Option<String> {
-    const OVERDUE: &str = "replies come after the timeout";
+    // A cause is written once, so it must stay true if the replies stop altogether.
+    const OVERDUE: &str = "replies came after the timeout at first";
     let Decision { topic, hosts, .. } = decision;
     let parent = parents::dead_parent(facts, topic, hosts).map(|(own, _)| own);
     let is_overdue = topic.kind == IncidentKind::Down
@@ -191,6 +192,7 @@ fn cause(facts: &Facts<'_>, decision: &Decision, total: u32) -> Option<String> {
         (IncidentScope::Other, ..) => format!("newest: {}", names(facts, decision)),
         (.., Some(parent)) if is_overdue => format!("behind {}; its {OVERDUE}", parent.label()),
         (.., Some(parent)) => format!("behind {}", parent.label()),
+        (IncidentScope::Target(_), ..) if is_overdue => format!("its {OVERDUE}"),
         (IncidentScope::Target(id), ..) => {
             // With the other kinds the verdict is `up`, and its cause says nothing.
             let is_telling = topic.kind.is_outage() || topic.kind == IncidentKind::Slow;

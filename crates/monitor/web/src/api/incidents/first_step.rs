@@ -141,7 +141,7 @@ fn of_silence(
                 .to_owned();
         }
         (_, Some((_, Cause::RepliesOverdue(_)))) => {
-            return "Replies arrive, but after timeout. Check for congestion and load. If the path is always this slow, raise timeout."
+            return "At first, replies came after the timeout. Check for congestion and load. If the path is always this slow, raise timeout."
                 .to_owned();
         }
         (_, Some((_, Cause::AnotherHost))) => {
