@@ -61,6 +61,9 @@ pub struct LoggedPing {
     pub send_delay: Duration,
     /// How long after its arrival the reply left; `None`: it has not.
     pub rtt: Option<Duration>,
+    /// How long after its arrival the kernel had delivered the reply. A virtual machine can stall
+    /// between the two ends of a veth pair.
+    pub delivered_within: Duration,
 }
 
 /// A running delay line, which stops when it is dropped.
@@ -79,8 +82,8 @@ struct Log {
     rounds: HashMap<u8, u32>,
 }
 
-/// When a reply is due, since the Unix epoch, and its frame.
-type PlannedReply = (Duration, Vec<u8>);
+/// When a reply is due, since the Unix epoch, the position of its ping, and its frame.
+type PlannedReply = (Duration, usize, Vec<u8>);
 
 impl DelayLine {
     /// Starts a line for an unkeyed fleet. `link` returns a ping's delay, or `None` to drop it.
@@ -108,7 +111,7 @@ impl DelayLine {
             }
         });
         // A socket does not see its own frames, so the replies leave by another one.
-        let sender = send_when_due(Frames::open(fleet), replies);
+        let sender = send_when_due(Frames::open(fleet), replies, log.clone());
         Self {
             log,
             _workers: [sender, receiver],
@@ -155,10 +158,12 @@ impl Log {
             time,
             send_delay: time.saturating_sub(stamped),
             rtt: None,
+            delivered_within: Duration::ZERO,
         });
         let due = time + link(arrival)?;
-        self.waiting.insert(reply.clone(), self.pings.len() - 1);
-        Some((due, reply))
+        let position = self.pings.len() - 1;
+        self.waiting.insert(reply.clone(), position);
+        Some((due, position, reply))
     }
 }
 
@@ -169,18 +174,25 @@ fn clock_offset() -> u64 {
     offset().max(offset())
 }
 
-fn send_when_due(wire: Frames, replies: mpsc::Receiver<PlannedReply>) -> Worker {
+fn send_when_due(
+    wire: Frames,
+    replies: mpsc::Receiver<PlannedReply>,
+    log: Arc<Mutex<Log>>,
+) -> Worker {
     let mut queue = BTreeSet::<PlannedReply>::new();
     Worker::repeat(move || {
         let now = Duration::from_nanos(clock::realtime());
         let wait = queue
             .first()
-            .map_or(NAP, |(due, _)| due.saturating_sub(now));
+            .map_or(NAP, |(due, ..)| due.saturating_sub(now));
         if !wait.is_zero() {
             queue.extend(replies.recv_timeout(wait.min(NAP)));
-        } else if let Some((_, reply)) = queue.pop_first() {
+        } else if let Some((_, position, reply)) = queue.pop_first() {
             // A frame that does not leave stays unanswered in the log.
             let _ = wire.send(&reply);
+            let delivered = Duration::from_nanos(clock::realtime());
+            let ping = &mut locked(&log).pings[position];
+            ping.delivered_within = delivered.saturating_sub(ping.time);
         }
     })
 }

@@ -51,11 +51,12 @@ struct HostLog {
 
 pub struct Truth(BTreeMap<Ipv4Addr, HostLog>);
 
-/// Returns the round-trip time from the wire, and from the monitor's stamp. They differ much only if
-/// the monitor lost its CPU in between.
+/// Returns the round-trip time on the wire, and from the monitor's stamp to the reply's delivery.
+/// They differ much only if the monitor or the line lost its CPU in between.
 pub fn rtt(ping: &LoggedPing) -> Option<Bounds> {
-    ping.rtt
-        .map(|rtt| [rtt, rtt + ping.send_delay].map(|rtt| rtt.as_secs_f64()))
+    let wire = ping.rtt?;
+    let whole = ping.send_delay + wire.max(ping.delivered_within);
+    Some([wire, whole].map(|rtt| rtt.as_secs_f64()))
 }
 
 fn union(all: impl Iterator<Item = Bounds>) -> Option<Bounds> {
