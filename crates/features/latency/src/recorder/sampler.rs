@@ -12,7 +12,7 @@ use std::{
 };
 
 use heartprobe_fleet::{Fleet, Target};
-use heartprobe_live::snapshot::Live;
+use heartprobe_live::{parent_windows::ParentWindows, snapshot::Live};
 use probe_common::index::TargetIndex;
 
 use super::downtime::{self, Change, OutageClock};
@@ -75,6 +75,17 @@ fn zone_key(fleet: &Fleet, target: &Target, topology: &[String]) -> u64 {
     hasher.finish()
 }
 
+/// Returns a test of whether a parent's window covers a target of this monitor's `fleet`.
+fn parent_cover(live: &Live, fleet: &Fleet) -> impl Fn(&Target) -> bool {
+    let overview = live.overview();
+    let windows = ParentWindows::of(&overview);
+    move |target: &Target| {
+        // In a sharded cluster, a host has another number in the whole fleet.
+        let host = overview.fleet.find_key(fleet.key_of(target));
+        host.is_some_and(|host| windows.cover(&overview, host))
+    }
+}
+
 impl Sampler {
     pub fn new(board: Arc<LatencyBoard>, most_hosts: usize) -> Self {
         Self {
@@ -107,7 +118,8 @@ impl Sampler {
         let period = start..due.max(start + 1);
         let changes = downtime::changes_since(live, &snapshot.fleet, period.start);
         let rows = live.observed.table.rows();
-        for (host, _) in snapshot.fleet.iter() {
+        let cover = (!snapshot.maintenance.is_empty()).then(|| parent_cover(live, &snapshot.fleet));
+        for (host, target) in snapshot.fleet.iter() {
             let cursor = &mut self.cursors[host.get()];
             let tally = live.observed.target_states.tally(host);
             let (seq, rtt) = rows[host].pong();
@@ -117,11 +129,12 @@ impl Sampler {
             let pings = if is_same_host { pings } else { [0; 2] };
             let rtt = (seq != 0 && seq != cursor.seq).then_some(rtt);
             (cursor.seq, cursor.tally) = (seq, tally);
-            let (latest, clock) = (
-                Change::from(snapshot.verdict(host)),
-                &mut self.clocks[host.get()],
-            );
-            let (state, correction) = if snapshot.maintenance.contains_key(&host) {
+            let verdict = snapshot.verdict(host);
+            let is_covered = cover
+                .as_ref()
+                .is_some_and(|covers| !verdict.state().is_up() && covers(target));
+            let (latest, clock) = (Change::from(verdict), &mut self.clocks[host.get()]);
+            let (state, correction) = if is_covered || snapshot.maintenance.contains_key(&host) {
                 *clock = OutageClock::default();
                 (HostState::Maintenance, 0.0)
             } else {
