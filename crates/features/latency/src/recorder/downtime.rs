@@ -76,6 +76,9 @@ impl OutageClock {
     const UP: Self = Self(0);
     const DOWN: Self = Self(u16::MAX);
 
+    /// The host has been neither up nor down yet, so its `critical` time is not uptime.
+    pub const NEW: Self = Self(u16::MAX - 1);
+
     /// Written steps do not change, so a longer time would be drawn far from where it belongs.
     const MAX_CRITICAL: u64 = 60_000;
 
@@ -87,6 +90,14 @@ impl OutageClock {
         changes: &[Change],
         latest: Change,
     ) -> (HostState, f64) {
+        if *self == Self::NEW {
+            let was_up = changes.iter().chain([&latest]).any(|own| own.state.is_up());
+            *self = match latest.state {
+                _ if was_up => Self::UP,
+                State::Dead | State::Zombie => Self::DOWN,
+                _ => return (HostState::Unknown, 0.0),
+            };
+        }
         let mut state = match *self {
             Self::UP => State::Up,
             Self::DOWN => State::Dead,
@@ -177,6 +188,21 @@ mod tests {
             }
         }
         down.round() as u64
+    }
+
+    #[test]
+    fn host_that_never_answered_has_no_uptime() {
+        let (mut clock, mut samples) = (OutageClock::NEW, Samples::default());
+        for (start, state) in [(0, State::Pending), (5_000, Critical), (10_000, Dead)] {
+            let latest = Change {
+                at: start + 2_000,
+                state,
+            };
+            let (state, correction) = clock.sample(&(start..start + 5_000), &[latest], latest);
+            samples.add(state, None, [0; 2]);
+            samples.correct_downtime(correction);
+        }
+        assert!(samples.take(1.0).unwrap().down >= 1.0);
     }
 
     #[test]

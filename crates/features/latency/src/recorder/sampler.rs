@@ -107,8 +107,7 @@ impl Sampler {
             let had_room = self.board.has_room.swap(has_room, Relaxed);
             self.cursors
                 .resize(self.fleet.targets.len(), Cursor::default());
-            self.clocks
-                .resize(self.cursors.len(), OutageClock::default());
+            self.clocks.resize(self.cursors.len(), OutageClock::NEW);
             if had_room || has_room || changed.and_then(|hosts| self.join_series(&hosts)).is_none()
             {
                 self.assign_series();
