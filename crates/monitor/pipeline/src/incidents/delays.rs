@@ -72,6 +72,13 @@ impl Delays {
                     0
                 };
                 self.note(host, before, after, changed as u32);
+            } else if before.usual().is_none() && after.usual().is_some() {
+                // Learning has just ended. If the same delay would now count as high, it rose at
+                // an unknown time before.
+                let repeated = after.after(seq ^ 1, Duration::from_nanos(rtt), &policy);
+                if repeated.is_raised() {
+                    self.rises.insert(host, Rise::default());
+                }
             }
         }
         self.last_sample = time;
@@ -85,8 +92,9 @@ impl Delays {
     fn note(&mut self, host: TargetIndex, before: RttBaseline, after: RttBaseline, changed: u32) {
         let rise = self.rises.entry(host).or_default();
         if !before.is_raised() {
+            let continues_undated = rise.start == 0 && rise.samples_since_end == 1;
             *rise = Rise {
-                start: changed,
+                start: if continues_undated { 0 } else { changed },
                 ..Rise::default()
             };
         } else if after.has_adopted(before) {

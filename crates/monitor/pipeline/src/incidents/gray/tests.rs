@@ -232,6 +232,17 @@ fn reroute_is_a_warning_with_its_true_start_and_end() {
 }
 
 #[test]
+fn rise_during_learning_is_not_dated() {
+    let mut monitor = Monitor::new(Probe::Icmp, 1, 0);
+    for host in (0..HOSTS).map(TargetIndex) {
+        monitor.live.observed.quality.clear(host);
+    }
+    monitor.pass(4 * MINUTE, Fault::None);
+    let incident = monitor.pass(10 * MINUTE, Fault::Reroute).incident();
+    assert_eq!(incident.onset, Some(Timing::Noticed));
+}
+
+#[test]
 fn slow_rise_is_off_by_default_and_ignores_connections() {
     let mut default = Monitor::new(Probe::Icmp, 1, 0);
     default.settings = IncidentSettings::default();
