@@ -170,7 +170,9 @@ function moment({ steps }, { step_seconds: seconds, until }) {
     }
     const time = wallTime(Date.parse(step.time)).replace(wallTime(Date.parse(until)).slice(0, 11), '');
     const delay = element('b', {}, step.rtt_seconds ? recordedMillis(step.rtt_seconds[2]) : 'no reply');
-    return element('span', {}, delay, step.loss === null ? '' : `, ${lossText(step.loss)} loss`, ` ${seconds > 60 ? 'from' : 'at'} ${time}`);
+    // Loss leaves out the hosts that are down.
+    const down = step.down > 0 ? `, ${lossText(step.down)} down` : '';
+    return element('span', {}, delay, step.loss === null ? '' : `, ${lossText(step.loss)} loss`, down, ` ${seconds > 60 ? 'from' : 'at'} ${time}`);
 }
 
 /**

@@ -96,7 +96,7 @@ function figures({ down, loss, highest_median_seconds: highest, steps }) {
     const parts = [
         down > 0 && element('span', { className: 'state down' }, `down ${percent(down)}`),
         loss >= 0.001 && element('span', { className: 'state loss' }, `loss ${percent(loss)}`),
-        highest !== null && element('span', {}, `at worst ${recordedMillis(highest)}`),
+        highest !== null && element('span', {}, `median up to ${recordedMillis(highest)}`),
         steps.length === 0 && element('span', {}, 'nothing recorded'),
     ];
     return element('span', { className: 'figures' }, ...parts.filter(Boolean));

@@ -336,11 +336,11 @@ function describeAll(steps) {
     const medians = steps.flatMap((step) => step.rtt_seconds?.[2] ?? []);
     const losses = steps.flatMap((step) => step.loss ?? []);
     if (medians.length === 0 || losses.length === 0) {
-        return 'No reply in this time.';
+        return 'No reply within the timeout.';
     }
     const mean = losses.reduce((sum, loss) => sum + loss) / losses.length;
     const loss = mean > 0 ? `loss ${percent(mean)}, at worst ${percent(Math.max(...losses))}` : 'no loss';
-    return `Median ${recordedMillis(quantile(medians, 0.5))}, at worst ${recordedMillis(Math.max(...medians))} · ${loss}`;
+    return `Median ${recordedMillis(quantile(medians, 0.5))}, highest median ${recordedMillis(Math.max(...medians))} · ${loss}`;
 }
 
 /**
