@@ -326,6 +326,13 @@ impl TargetStates {
         }
         self.update_mark(target);
     }
+
+    /// Continues an earlier run's counts of scheduled pings, before the target is probed.
+    pub fn set_scheduled(&self, target: TargetIndex, judged: u32, missed: u32) {
+        let entry = &self.entries[target];
+        entry.scheduled.store(judged, Relaxed);
+        entry.scheduled_missed.store(missed, Relaxed);
+    }
 }
 
 #[cfg(test)]

@@ -54,6 +54,10 @@ const FILE: SavedFile = SavedFile {
 /// Records are passed to the compressor in chunks of this many bytes.
 const CHUNK_SIZE: usize = 1 << 16;
 
+/// A [`Record::Silence`] with this name holds the target's scheduled pings, with the missed ones in
+/// the high half. Earlier releases skip an unknown service, but refuse an unknown kind of record.
+const SCHEDULED_PINGS: &str = "\0";
+
 /// The counters of an earlier run, as they were written.
 pub struct SavedCounters(Vec<u8>);
 
@@ -278,6 +282,10 @@ impl SavedCounters {
                         restore_session(live, index, service, session);
                     }
                 }
+                Record::Silence(SCHEDULED_PINGS, counts) => {
+                    let states = &live.observed.target_states;
+                    states.set_scheduled(target, counts as u32, (counts >> 32) as u32);
+                }
                 Record::Silence(name, silence) => {
                     if let Some((index, _)) = fleet
                         .services_of(target)
@@ -327,7 +335,9 @@ impl SavedCounters {
                         *counts = TargetCounts::default();
                     }
                 }
-                Record::TargetRtt(..) if !is_complete => return None,
+                Record::TargetRtt(..) | Record::Silence(SCHEDULED_PINGS, _) if !is_complete => {
+                    return None;
+                }
                 Record::TargetRtt(..) | Record::Silence(..) => {}
                 Record::Service(
                     _,
@@ -463,8 +473,14 @@ fn write(
         name.clear();
         // Writing to a string cannot fail.
         let _ = write!(name, "{}", target.label());
-        let counts = live.observed.target_states.counts(rows, index);
+        let states = &live.observed.target_states;
+        let counts = states.counts(rows, index);
         records.write(&Record::Target(class.group, &name, counts))?;
+        let scheduled =
+            u64::from(states.scheduled_missed(index)) << 32 | u64::from(states.scheduled(index));
+        if is_complete && scheduled > 0 {
+            records.write(&Record::Silence(SCHEDULED_PINGS, scheduled))?;
+        }
         if class.own_histogram {
             let rtt = live.observed.rtt_histograms.get(index);
             records.write(&Record::TargetRtt(to_sparse(&rtt), rtt.sum_ns))?;
