@@ -392,10 +392,10 @@ fn check_config_and_run_accept_the_same_files() {
         said.contains("257") || said.contains("255"),
         "it counts the targets: {said}"
     );
-    // Four frames of 110 bytes and as many back, each second of 30 days; fourteen series for each target.
+    // Four frames of 110 bytes and as many back, each second of 30 days; 17 series for each target.
     assert!(said.contains("2.3 GB"), "a host's month: {said}");
     assert!(
-        said.contains("42 for 1 group, 3570 for 255 targets"),
+        said.contains("42 for 1 group, 4335 for 255 targets"),
         "{said}"
     );
     assert!(!said.contains("confirmation"), "{said}");
