@@ -32,9 +32,12 @@ impl LostVotes {
         } else {
             subjects.contested.remove(&key)
         };
-        // A monitor that has seen the failure itself still counts among the judges.
-        let has_left =
-            |old: VoteCount| votes.judged() < old.judged() || votes.heard() < old.heard();
+        // A monitor that has seen the failure itself still counts among the judges, unless it is
+        // isolated. Then it abstains, at about the time when the others first miss the subject.
+        let has_left = |old: VoteCount| {
+            let had_failed = old.of(&[State::Dead, State::Zombie]) > 0;
+            votes.heard() < old.heard() || had_failed && votes.judged() < old.judged()
+        };
         if before.is_some_and(|old| best(votes) < best(old) && has_left(old)) {
             subjects.lost.insert(key, now);
         } else if good(votes) > 0 {
@@ -82,6 +85,8 @@ mod tests {
             ),
             ("up up up, up up, dead dead", false),
             ("dead dead up, dead up", false),
+            ("critical critical up, critical critical", true),
+            ("critical critical up, critical critical unknown", false),
         ] {
             let board = LostVotes::default();
             for states in history.split(", ") {
