@@ -137,7 +137,7 @@ mod tests {
         );
         let different = import("0b0", "184");
         assert!(
-            different.starts_with("# With incident_after"),
+            different.starts_with("# Warn when hosts stay"),
             "{different}"
         );
         assert!(
