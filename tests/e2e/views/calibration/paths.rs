@@ -69,7 +69,7 @@ fn mesh_shows_the_true_loss_between_sites() {
     let sites = Sites::start(&net, |_| "");
     // Only the backbone has this interface, so each ping meets the rule once.
     sites.drop_packets(&[format!(
-        "iifname ams ip daddr {} udp dport 4862 numgen random mod 100 < 20",
+        "iifname ams ip daddr {} udp dport 4862 numgen inc mod 5 == 0",
         site("lon")
     )]);
     let files = folder();
