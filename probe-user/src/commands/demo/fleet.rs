@@ -49,7 +49,7 @@ impl Host {
     pub fn delay(self, is_rerouted: bool) -> RangeInclusive<u64> {
         match self.site() {
             _ if self.rack == SLOW_RACK => 18_000_000..=34_000_000,
-            REROUTED_SITE if is_rerouted => 83_000_000..=89_000_000,
+            REROUTED_SITE if is_rerouted => 237_000_000..=243_000_000,
             REROUTED_SITE => 11_000_000..=13_000_000,
             "fra" => 6_800_000..=7_600_000,
             _ => 0..=0,

@@ -9,7 +9,7 @@ jobs: [{name: backup, every: 1h, severity: warning}]
 incidents:
   resolve_after: 8s       # incidents keep up with the story, but wait for the last slow hosts
   slow_after: 10s
-  slow_rise: 20ms
+  slow_rise: 120ms        # use 20ms for real hosts, which do not wait for this machine
   slow_margin: 500ms      # the hosts share the CPUs with whatever else runs here
 
 defaults:

@@ -103,7 +103,7 @@ impl fmt::Display for Scene {
             ),
             Self::Reroute => write!(
                 f,
-                "2/6 A reroute takes site {REROUTED_SITE} from 12 to 86 ms: a warning, and no page."
+                "2/6 A reroute takes site {REROUTED_SITE} from 12 to 240 ms: a warning, and no page."
             ),
             Self::Reboot(host) => write!(
                 f,
