@@ -138,8 +138,8 @@ fn lossy_line_is_measured_and_changes_no_verdict() {
         ["pings", "pongs"].map(|what| scrape.sum(&format!("heartprobe_target_{what}_total"), &[]))
     };
     let [pings, pongs] = counts(&daemon.scrape());
-    let scrape = daemon.until("200 more pings", WITHIN, |scrape| {
-        counts(scrape)[0] >= pings + 200
+    let scrape = daemon.until("500 more pings", 2 * WITHIN, |scrape| {
+        counts(scrape)[0] >= pings + 500
     });
     let [more_pings, more_pongs] = counts(&scrape);
     let lost = 1.0 - (more_pongs - pongs) as f64 / (more_pings - pings) as f64;
