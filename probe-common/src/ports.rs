@@ -13,6 +13,9 @@
 //!
 //! With several probers, each has the next 32 ports and their rounds. With 4 paths, the second
 //! prober has the rounds 8 to 15.
+//!
+//! More paths mean fewer rounds, which leaves the high bits of a round's byte free. They shift the
+//! cycle of paths, so that a prober can [steer](Ports::steer) a ping to a path.
 
 use core::num::NonZeroU16;
 
@@ -40,7 +43,7 @@ pub struct Ports {
 }
 
 impl Ports {
-    /// Returns the number of the path that ping `seq` takes, which is the same in every round.
+    /// Returns the number of the path that ping `seq` takes in a round that was not steered.
     #[inline(always)]
     pub const fn path(&self, seq: u32) -> u32 {
         seq & (self.paths as u32).saturating_sub(1)
@@ -50,7 +53,23 @@ impl Ports {
     #[inline(always)]
     pub const fn index(&self, round: u8, seq: u32) -> u16 {
         let paths = if self.paths == 0 { 1 } else { self.paths };
-        round as u16 * paths as u16 + self.path(seq) as u16
+        let product = round as u32 * paths as u32;
+        let (shift, first) = (product >> u8::BITS, product as u8);
+        first as u16 + self.path(seq.wrapping_add(shift)) as u16
+    }
+
+    /// Returns the number of the path that ping `seq` takes in `round`.
+    #[inline]
+    pub const fn path_in(&self, round: u8, seq: u32) -> u8 {
+        self.path(self.index(round, seq) as u32) as u8
+    }
+
+    /// Returns the round with the same ports in which ping `seq` takes `path`.
+    #[inline]
+    pub const fn steer(&self, round: u8, seq: u32, path: u8) -> u8 {
+        let all_rounds = self.rounds() as u32 * MOST_PROBERS as u32;
+        let shift = self.path((path as u32).wrapping_sub(seq));
+        (shift * all_rounds + round as u32 % all_rounds) as u8
     }
 
     /// Returns the source port of ping `seq` in `round`; `None` if the family has no sockets.
@@ -85,7 +104,7 @@ impl Ports {
 
     /// Returns whether a round is this prober's.
     pub const fn is_round_of(&self, prober: u8, round: u8) -> bool {
-        round / self.rounds() == prober
+        round / self.rounds() % MOST_PROBERS == prober
     }
 
     /// Returns the round after `round`, of the same prober.
@@ -145,6 +164,20 @@ mod tests {
             let next = ports.next_round(round);
             prop_assert_ne!(ports.port(0, round, seq), ports.port(0, next, later));
             prop_assert_eq!(ports.previous_round(next), round);
+        }
+
+        #[test]
+        fn steering_keeps_the_ports_of_the_round(ports in ports(), prober: u8, steps: [(u32, u8); 2]) {
+            let prober = prober % ports.probers;
+            let plain = ports.next_round(ports.first_round(prober));
+            let mut round = plain;
+            for (seq, path) in steps {
+                round = ports.steer(round, seq, path);
+                prop_assert_eq!(ports.path_in(round, seq), path % ports.paths);
+                prop_assert_eq!(ports.path_in(ports.next_round(round), seq), path % ports.paths);
+                prop_assert_eq!(ports.index(round, seq), ports.index(plain, path.into()));
+                prop_assert!(ports.is_round_of(prober, round));
+            }
         }
 
         /// No two probers have a port in common, and together they have all.

@@ -449,7 +449,7 @@ impl<'a> TargetReading<'a> {
     pub fn source_port(&self, path: u32) -> Option<u16> {
         let ports = self.snapshot.live.ports.get().copied().unwrap_or_default();
         let family = usize::from(self.target.address.is_some_and(|at| at.ip().is_ipv6()));
-        ports.port(family, self.row.round(), path)
+        ports.port(family, ports.steer(self.row.round(), 0, path as u8), 0)
     }
 
     /// Returns its round-trip times since the start; `None` if its class has no histogram for each target.

@@ -144,7 +144,7 @@ impl Prober {
                 let states = &self.observed.target_states;
                 states.record_loss(flight.target, 1, false, class.loss);
             }
-            let path = self.ports.path(flight.seq);
+            let path = self.path(row, flight).into();
             self.observed.paths.record_miss(flight.target, path);
         }
     }
@@ -162,7 +162,7 @@ impl Prober {
         observed.table.hosts()[target].record_miss();
         observed
             .paths
-            .record_miss(target, self.ports.path(flight.seq));
+            .record_miss(target, self.path(row, flight).into());
         self.follow_ups
             .rejections
             .miss(flight, self.rejection_key(row));
@@ -185,7 +185,7 @@ impl Prober {
         self.follow_ups.rejections.forget(target);
         observed
             .paths
-            .record_answer(target, self.ports.path(flight.seq));
+            .record_answer(target, self.path(row, flight).into());
         observed.target_states.see_boot(target, row.boot());
         // A host that was dead or is still booting has had an outage, not loss.
         let was_alive = before.missed < class.policy.dead_after
@@ -210,6 +210,11 @@ impl Prober {
         }
     }
 
+    fn path(&self, row: &Row, flight: PingInFlight) -> u8 {
+        let current = || self.ports.path_in(row.round(), flight.seq);
+        flight.path.unwrap_or_else(current)
+    }
+
     /// Returns whether this prober still has a target. If not, another prober judges it.
     pub(super) fn has_target(&self, target: TargetIndex) -> bool {
         self.share.of == 1 || self.schedule.has(target)
@@ -223,6 +228,7 @@ impl Prober {
         // The target may use other ports since then.
         [row.round(), ports.previous_round(row.round())]
             .into_iter()
+            .map(|round| ports.steer(round, flight.seq, self.path(row, flight)))
             .filter_map(|round| ports.port(usize::from(is_ipv6), round, flight.seq))
             .any(|number| {
                 let port = Port { is_ipv6, number };

@@ -37,6 +37,7 @@ impl PingReason {
             at,
             is_retry: self == Self::Retry,
             is_scheduled: self == Self::Schedule,
+            path: None,
         }
     }
 }
@@ -100,6 +101,9 @@ impl Prober {
             self.admit_follow_ups(&mut unreached, clock);
         }
         self.choose_ports(&unreached, reason, clock);
+        if reason == PingReason::Schedule && self.ports.paths > 1 {
+            self.choose_paths(&unreached);
+        }
         let rows = self.observed.table.rows();
         for &target in &unreached {
             self.observed.target_states.save_rtt(target, &rows[target]);
@@ -135,7 +139,10 @@ impl Prober {
             self.unsent(target, reason, now);
             return;
         }
-        let flight = reason.flight(target, seq, at);
+        let flight = PingInFlight {
+            path: Some(self.ports.path_in(row.round(), seq)),
+            ..reason.flight(target, seq, at)
+        };
         // The engine counts a connection once it is made, and reports its end.
         if !self.fleet.classes[row.class().get()].probe.is_connection() {
             self.observed.target_states.count_ping(target);

@@ -40,6 +40,8 @@ pub struct PingInFlight {
     pub is_retry: bool,
     /// Whether it is neither a retry nor a confirming ping.
     pub is_scheduled: bool,
+    /// The path that it took; `None`: the one that its target's row now gives it.
+    pub path: Option<u8>,
 }
 
 impl PingInFlight {
@@ -51,6 +53,7 @@ impl PingInFlight {
             at,
             is_retry: false,
             is_scheduled: true,
+            path: None,
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The last pings of each target by path. Written by the prober. Empty if there is only one path.
 
-use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU8, AtomicU32, Ordering::Relaxed};
 
 use heartprobe_verdicts::path::{PathHistory, worst};
 use probe_common::{index::TargetIndex, ports::MOST_PATHS};
@@ -12,6 +12,8 @@ use super::{marks::Marks, zeroed::Zeroed};
 pub struct Paths {
     per_target: usize,
     histories: Zeroed<AtomicU32>,
+    /// The path whose turn it was at each target's last scheduled ping.
+    turns: Zeroed<AtomicU8>,
     /// The targets with a lost ping in any history.
     with_loss: Marks,
 }
@@ -33,8 +35,17 @@ impl Paths {
         Self {
             per_target: paths,
             histories: Zeroed::new(kept),
+            turns: Zeroed::new(kept / paths),
             with_loss: Marks::new(targets),
         }
+    }
+
+    /// Returns the path for a target's next scheduled ping. Only for the prober, and several paths.
+    #[inline]
+    pub fn next_turn(&self, target: TargetIndex) -> u8 {
+        let path = (self.turns[target].load(Relaxed) + 1) % self.per_target as u8;
+        self.turns[target].store(path, Relaxed);
+        path
     }
 
     /// Records that a ping by a path was answered. Only for the prober.

@@ -250,6 +250,19 @@ impl Site {
         cost
     }
 
+    /// Returns the loss of all hosts so far, as the history and as Prometheus count it.
+    pub fn losses(&self) -> [f64; 2] {
+        let states = &self.network.observed.target_states;
+        let sum = |count: &dyn Fn(TargetIndex) -> u32| {
+            f64::from((0..self.hosts).map(TargetIndex).map(count).sum::<u32>())
+        };
+        let [answered, lost] = [0, 1].map(|at| sum(&|host| states.tally(host)[at].into()));
+        [
+            lost / (answered + lost),
+            sum(&|host| states.scheduled_missed(host)) / sum(&|host| states.scheduled(host)),
+        ]
+    }
+
     pub fn count(&self, state: State) -> usize {
         let states = &self.network.observed.target_states;
         (0..self.hosts)

@@ -90,3 +90,30 @@ fn stale_sessions_on_all_paths_cause_no_death() {
     assert_eq!(site.run(100).false_deaths, 0);
     assert_eq!(site.count(State::Up), HOSTS as usize);
 }
+
+#[test]
+fn each_dead_path_of_four_is_a_quarter_of_loss() {
+    let faults: [(PortLoss, f64); 3] = [
+        (|_, port| 100 * u64::from(port % 4 == 1), 0.25),
+        (|_, port| 100 * u64::from(port % 2 == 1), 0.5),
+        (|_, port| 100 * u64::from(port % 4 < 2), 0.5),
+    ];
+    // A lone host gets all its retries, and a fleet has to share them.
+    for (hosts, seconds) in [(1, 5), (1, 1), (HOSTS, 5), (HOSTS, 1)] {
+        for (fault, truth) in faults {
+            let mut site = Site::with_paths(hosts, every(Duration::from_secs(seconds)), 4);
+            site.network.port_loss_percent = fault;
+            assert_eq!(site.run(400 * seconds).false_deaths, 0);
+            for loss in site.losses() {
+                assert!(
+                    (loss - truth).abs() < 0.01,
+                    "{hosts} hosts, {seconds} s: {loss} for {truth}"
+                );
+            }
+            let paths = site.network.observed.paths.losses(TargetIndex(0));
+            for (port, loss) in (0..).zip(paths) {
+                assert_eq!(loss, Some(fault(0, port) as f64 / 100.0));
+            }
+        }
+    }
+}
