@@ -21,6 +21,8 @@ pub(super) struct Confirmations {
     /// Scheduled pings that were sent less than `late_after` ago.
     watched: PingsInFlight,
     suspected: HashMap<TargetIndex, Suspicion>,
+    /// How many of a target's misses in a row were confirming pings, which are no measure of loss.
+    missed: HashMap<TargetIndex, u32>,
     /// Suspected pings: those whose targets are pinged at once, and those that wait for the next interval.
     new: Vec<PingInFlight>,
     due: PingsInFlight,
@@ -31,6 +33,7 @@ impl Confirmations {
     pub(super) fn shrink(&mut self) {
         self.watched.shrink();
         self.due.shrink();
+        self.missed.shrink_to(2 * self.missed.len());
     }
 
     /// Sets the classes of the fleet.
@@ -49,6 +52,24 @@ impl Confirmations {
         if let Some(plan) = self.plan(class) {
             self.watched.push(plan.late_after, flight);
         }
+    }
+
+    /// Notes a missed ping that follows `earlier` misses in a row.
+    pub(super) fn note_miss(&mut self, flight: PingInFlight, earlier: u32) {
+        if earlier == 0 {
+            self.missed.remove(&flight.target);
+        }
+        if !flight.is_scheduled {
+            *self.missed.entry(flight.target).or_default() += 1;
+        }
+    }
+
+    /// Ends a target's run of `missed` pings, and returns how many of them were scheduled.
+    pub(super) fn end_misses(&mut self, target: TargetIndex, missed: u32) -> u32 {
+        if missed == 0 {
+            return 0;
+        }
+        missed.saturating_sub(self.missed.remove(&target).unwrap_or(0))
     }
 
     /// Forgets a suspicion, because the target or its policy has changed.

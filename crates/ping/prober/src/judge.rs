@@ -2,6 +2,7 @@
 
 use std::hint::black_box;
 
+use heartprobe_fleet::Class;
 use heartprobe_rows::{
     engine::BATCH, in_flight::PingInFlight, outages::Port, recent_pings::PingResult,
 };
@@ -139,8 +140,8 @@ impl Prober {
             let class = &self.fleet.classes[row.class().get()];
             self.metrics.count_missed(class.group, before.state);
             self.record_result(flight, PingResult::Missed);
-            // A retry has overtaken this scheduled ping.
-            if !flight.is_retry && before.state.is_up() && class.confirm_interval.is_none() {
+            // A later ping has overtaken this one.
+            if flight.is_scheduled && was_alive(before, class) {
                 let states = &self.observed.target_states;
                 states.record_loss(flight.target, 1, false, class.loss);
             }
@@ -167,6 +168,7 @@ impl Prober {
             .rejections
             .miss(flight, self.rejection_key(row));
         self.follow_ups.detours.note_miss(flight);
+        (self.follow_ups.confirmations).note_miss(flight, before.missed);
         self.tell_witnesses(flight);
     }
 
@@ -187,15 +189,13 @@ impl Prober {
             .paths
             .record_answer(target, self.path(row, flight).into());
         observed.target_states.see_boot(target, row.boot());
-        // A host that was dead or is still booting has had an outage, not loss.
-        let was_alive = before.missed < class.policy.dead_after
-            && !matches!(before.state, State::Dead | State::Pending | State::Unknown);
-        let lost = if was_alive { before.missed } else { 0 };
+        let missed = (self.follow_ups.confirmations).end_misses(target, before.missed);
+        let lost = if was_alive(before, class) { missed } else { 0 };
         let history = observed.target_states.loss(target);
         let lost = self.follow_ups.detours.lost(target, lost, history);
         observed
             .target_states
-            .record_loss(target, lost, !flight.is_retry, class.loss);
+            .record_loss(target, lost, flight.is_scheduled, class.loss);
         // If the timeout is as long as the interval, the next ping may be answered already.
         let mut pong = observed.pong(target);
         if pong.0 != flight.seq {
@@ -297,4 +297,10 @@ impl Prober {
         }
         self.conclude(target, after, now);
     }
+}
+
+/// Returns whether a target's misses are loss. A dead or booting host has had an outage instead.
+fn was_alive(before: PingState, class: &Class) -> bool {
+    before.missed < class.policy.dead_after
+        && !matches!(before.state, State::Dead | State::Pending | State::Unknown)
 }

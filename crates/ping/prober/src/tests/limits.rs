@@ -229,3 +229,28 @@ fn each_ping_keeps_its_own_result_when_the_timeout_equals_the_interval() {
         }
     }
 }
+
+#[test]
+fn history_and_prometheus_count_the_same_bursts_of_loss() {
+    let bursts: [fn(u64) -> Option<u32>; 3] = [
+        |second| (second % 10 != 5).then_some(1_000),
+        |second| (!(5..7).contains(&(second % 20))).then_some(1_000),
+        |second| (!(5..8).contains(&(second % 30))).then_some(1_000),
+    ];
+    for confirm_interval in [None, Some(Duration::from_millis(200))] {
+        for rtt in bursts {
+            let mut class = Class {
+                confirm_interval,
+                ..every(Duration::from_secs(1))
+            };
+            // Otherwise the longer bursts would be outages.
+            class.policy.dead_after = 20;
+            let mut site = Site::new(1, class);
+            site.network.rtt = rtt;
+            assert_eq!(site.run(602).false_deaths, 0);
+            for loss in site.losses() {
+                assert!((loss - 0.1).abs() < 0.002, "{confirm_interval:?}: {loss}");
+            }
+        }
+    }
+}
