@@ -95,6 +95,10 @@ pub struct RunArgs {
     )]
     config: PathBuf,
 
+    /// The content of `config`, if this process wrote that file. Only a reload then parses it.
+    #[arg(skip)]
+    written_config: Option<Box<Config>>,
+
     /// Address for the web UI and Prometheus metrics
     #[arg(
         long = "web.listen-address",
@@ -181,13 +185,22 @@ impl RunArgs {
 
     /// Writes the configuration of the given hosts into a folder, which must outlive the monitor.
     fn write_config(&mut self, has_screen: bool) -> anyhow::Result<StorageFolder> {
-        let text = self.hosts.config(has_screen && !self.has_other_readers())?;
+        let (config, text) = self.hosts.config(has_screen && !self.has_other_readers())?;
         let folder = StorageFolder::temporary()?;
         self.config = folder.path.join("heartprobe.yml");
         fs::write(&self.config, text)
             .with_context(|| format!("writing {}", self.config.display()))?;
         self.storage.get_or_insert_with(|| folder.path.clone());
+        self.written_config = Some(Box::new(config));
         Ok(folder)
+    }
+
+    /// Returns the configuration with which the monitor starts.
+    fn take_config(&mut self) -> Result<Config, config::Errors> {
+        match self.written_config.take() {
+            Some(config) => Ok(*config),
+            None => features::load_config(&self.config),
+        }
     }
 
     /// Runs the monitor in the calling thread's network namespace until it is stopped.
@@ -204,7 +217,7 @@ impl RunArgs {
         code
     }
 
-    async fn probe(self, embedding: Option<Embedding>) -> anyhow::Result<ExitCode> {
+    async fn probe(mut self, embedding: Option<Embedding>) -> anyhow::Result<ExitCode> {
         if let Err(error) = open_files::raise_limit() {
             tracing::warn!("cannot raise the limit of open files: {error}");
         }
@@ -218,7 +231,7 @@ impl RunArgs {
         // A one-line run must not go on unseen when its terminal closes. `nohup` has no terminal.
         let ends_with_terminal = !self.hosts.is_empty() && io::stdout().is_terminal();
         let mut terminal_closed = signal(SignalKind::hangup())?;
-        let config = features::load_config(&self.config)?;
+        let config = self.take_config()?;
         let access =
             heartprobe_http::server_config::follow(self.web_config.clone(), self.allows_changes)?;
         let listener = match listener {

@@ -2,13 +2,14 @@
 
 use std::{
     collections::{HashMap, HashSet},
+    fmt::Write as _,
     io,
     path::{self, Path, PathBuf},
     time::Duration,
 };
 
 use anyhow::{Context as _, anyhow, bail, ensure};
-use heartprobe_config::Errors;
+use heartprobe_config::{Config, Errors};
 use heartprobe_fleet::Class;
 use heartprobe_http::redact;
 use heartprobe_import::ListedHost;
@@ -125,11 +126,11 @@ impl HostArgs {
         Err(Errors(vec![error.to_owned()]))
     }
 
-    /// Returns the text of a valid configuration. `is_interactive`: only the screen shows the results.
+    /// Returns a configuration and its text. `is_interactive`: only the screen shows the results.
     ///
     /// # Errors
     /// If an argument is invalid, or this process may not ping.
-    pub fn config(&self, is_interactive: bool) -> anyhow::Result<String> {
+    pub fn config(&self, is_interactive: bool) -> anyhow::Result<(Config, String)> {
         let listed = self
             .file
             .as_deref()
@@ -142,6 +143,7 @@ impl HostArgs {
             ..self.groups(&listed)?
         };
         let text = self.render(&groups, is_interactive)?;
+        let config = parse_config(&text, &groups)?;
         if self.probe() == "icmp"
             && !groups.hosts.is_empty()
             && let Err(error) = Socket::open_icmp(false, 0..=0, &SocketOptions::default())
@@ -160,7 +162,7 @@ impl HostArgs {
                 "hosts that take over {short} to reply count as dead; raise -i for them"
             );
         }
-        Ok(text)
+        Ok((config, text))
     }
 
     const fn probe(&self) -> &'static str {
@@ -252,66 +254,61 @@ impl HostArgs {
         })
     }
 
-    /// Writes and checks the configuration. Errors name the argument, as the user never sees the file.
+    /// Writes the configuration. The first line is that of the key, and each host has a line.
     fn render(&self, groups: &Groups<'_>, is_interactive: bool) -> anyhow::Result<String> {
-        // Each line has the host that it is from. The first is that of the key.
-        let mut lines = vec![(String::new(), None)];
+        let mut text = String::new();
         if let Some(key) = &self.key {
             let key = path::absolute(key).context("--key")?;
-            lines[0].0 = format!("keys: {{current: {}}}", json!(key.to_string_lossy()));
+            write!(text, "keys: {{current: {}}}", json!(key.to_string_lossy()))?;
         }
-        lines.push((
-            format!("defaults: {}", self.defaults(groups.size, is_interactive)),
-            None,
-        ));
+        let defaults = self.defaults(groups.size, is_interactive);
         // A host gets exactly the pings that are counted.
-        lines.push((format!("trace: {}", self.count.is_none()), None));
-        lines.push(("groups:".to_owned(), None));
+        let trace = self.count.is_none();
+        writeln!(text, "\ndefaults: {defaults}\ntrace: {trace}\ngroups:")?;
         for (name, probe, hosts) in [
             ("hosts", self.probe(), &groups.hosts),
             ("urls", "http", &groups.urls),
         ] {
             if !hosts.is_empty() {
-                let head = [
-                    format!("- name: {name}"),
-                    format!("  probe: {probe}"),
-                    "  targets:".to_owned(),
-                ];
-                lines.extend(head.map(|line| (line, None)));
-                lines.extend(
-                    hosts
-                        .iter()
-                        .map(|&host| (format!("  - {}", groups.item(host)), Some(host))),
-                );
+                writeln!(text, "- name: {name}\n  probe: {probe}\n  targets:")?;
+                for host in hosts {
+                    writeln!(text, "  - {}", groups.item(host))?;
+                }
             }
         }
-        let text: String = lines
-            .iter()
-            .flat_map(|(line, _)| [line.as_str(), "\n"])
-            .collect();
-
-        let mut problems = Problems::new(Path::new("HOST"));
-        let sections = features::all().sections();
-        heartprobe_config::parse(text.as_bytes(), Path::new("/"), &sections, &mut problems);
-        let errors = problems.iter().map(|(place, problem)| {
-            let argument = match lines.get((place.line as usize).saturating_sub(1)) {
-                Some((_, Some(host))) => quoted(host),
-                _ if place.line == 1 => "--key".to_owned(),
-                _ => "HOST".to_owned(),
-            };
-            let without_path = problem.split_once(": ").map_or(&*problem, |(_, rest)| rest);
-            match without_path.split_once(": already defined at ") {
-                Some((what, _)) => format!("heartprobe: {argument}: {what}; list each host once"),
-                None => format!("heartprobe: {argument}: {without_path}"),
-            }
-        });
-        let errors: Vec<_> = errors.take(MAX_ERRORS).collect();
-        if errors.is_empty() {
-            Ok(text)
-        } else {
-            Err(Errors(errors).into())
-        }
+        Ok(text)
     }
+}
+
+/// Reads a rendered configuration. Errors name the argument, as the user never sees the file.
+fn parse_config(text: &str, groups: &Groups<'_>) -> Result<Config, Errors> {
+    let mut problems = Problems::new(Path::new("HOST"));
+    let sections = features::all().sections();
+    let config =
+        heartprobe_config::parse(text.as_bytes(), Path::new("/"), &sections, &mut problems);
+    if let Some(config) = config
+        && problems.len() == 0
+    {
+        return Ok(config);
+    }
+    let mut hosts = groups.hosts.iter().chain(&groups.urls);
+    let host_of_line: Vec<_> = text
+        .lines()
+        .map(|line| line.strip_prefix("  - ").and_then(|_| hosts.next()))
+        .collect();
+    let errors = problems.iter().map(|(place, problem)| {
+        let argument = match host_of_line.get((place.line as usize).saturating_sub(1)) {
+            Some(Some(host)) => quoted(host),
+            _ if place.line == 1 => "--key".to_owned(),
+            _ => "HOST".to_owned(),
+        };
+        let without_path = problem.split_once(": ").map_or(&*problem, |(_, rest)| rest);
+        match without_path.split_once(": already defined at ") {
+            Some((what, _)) => format!("heartprobe: {argument}: {what}; list each host once"),
+            None => format!("heartprobe: {argument}: {without_path}"),
+        }
+    });
+    Err(Errors(errors.take(MAX_ERRORS).collect()))
 }
 
 /// Quotes an argument for a message, without the password or the query of a URL.
@@ -359,13 +356,19 @@ mod tests {
     fn classes(arguments: &str, has_screen: bool) -> Vec<Class> {
         let run = RunArgs::from_words(arguments.split(' ')).unwrap();
         let (args, is_interactive) = (&run.hosts, has_screen && !run.has_other_readers());
-        let text = args
-            .render(&args.groups(&[]).unwrap(), is_interactive)
-            .unwrap();
-        let (root, sections) = (Path::new("/"), features::all().sections());
-        let config =
-            heartprobe_config::parse(text.as_bytes(), root, &sections, &mut Problems::new(root));
-        config.unwrap().classes
+        let groups = args.groups(&[]).unwrap();
+        let text = args.render(&groups, is_interactive).unwrap();
+        parse_config(&text, &groups).unwrap().classes
+    }
+
+    #[test]
+    fn configuration_errors_name_their_argument() {
+        let words = ["http://a/", "10.0.0.0/30", "10.0.0.1", "b"];
+        let args = RunArgs::from_words(words).unwrap().hosts;
+        assert_eq!(
+            args.config(false).unwrap_err().to_string(),
+            r#"heartprobe: "10.0.0.1": duplicate target 10.0.0.1; list each host once"#
+        );
     }
 
     #[test]
