@@ -3,8 +3,6 @@
 mod embedded;
 mod given_flags;
 mod hosts;
-mod list;
-mod overlaps;
 #[cfg(test)]
 mod picture;
 mod storage;

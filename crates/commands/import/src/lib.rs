@@ -14,6 +14,7 @@ mod lists;
 mod output;
 mod prometheus;
 mod refused;
+pub mod run_list;
 mod secrets;
 mod smokeping;
 mod smokeping_prober;

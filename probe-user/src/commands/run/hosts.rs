@@ -1,7 +1,7 @@
 //! `heartprobe run HOST...`: turns the arguments into a configuration file.
 
 use std::{
-    collections::{HashMap, HashSet},
+    collections::BTreeSet,
     fmt::Write as _,
     io,
     path::{self, Path, PathBuf},
@@ -12,7 +12,7 @@ use anyhow::{Context as _, anyhow, bail, ensure};
 use heartprobe_config::{Config, Errors};
 use heartprobe_fleet::Class;
 use heartprobe_http::redact;
-use heartprobe_import::ListedHost;
+use heartprobe_import::run_list::{self, HostNames};
 use heartprobe_net::udp::{ICMP_NEEDS, Socket, SocketOptions};
 use heartprobe_values::{
     address::{self, AddressKind},
@@ -23,7 +23,6 @@ use heartprobe_values::{
 use heartprobe_yaml::problem::Problems;
 use serde_json::{Value, json};
 
-use super::{list, overlaps};
 use crate::{
     commands::{probe_flags::ProbeFlags, words::counted},
     features,
@@ -74,29 +73,9 @@ pub struct HostArgs {
 struct Groups<'a> {
     hosts: Vec<&'a str>,
     urls: Vec<&'a str>,
-    /// The names that a list gives, by address.
-    names: HashMap<String, String>,
+    names: HostNames,
     /// The number of targets, with every address of a network.
     size: u128,
-}
-
-impl Groups<'_> {
-    /// Returns a host as an item of `targets`.
-    fn item(&self, host: &str) -> Value {
-        match self.names.get(host) {
-            Some(name) => json!({"name": name, "address": host}),
-            None => json!(host),
-        }
-    }
-}
-
-/// Returns the addresses of a list, and the names of those that have one.
-fn split_names(listed: Vec<ListedHost>) -> (Vec<String>, HashMap<String, String>) {
-    let addresses = listed.iter().map(|host| host.address.clone()).collect();
-    let names = listed
-        .into_iter()
-        .filter_map(|host| Some((host.address, host.name?)));
-    (addresses, names.collect())
 }
 
 impl HostArgs {
@@ -109,7 +88,7 @@ impl HostArgs {
     }
 
     pub fn reads_stdin(&self) -> bool {
-        self.file.as_deref().is_some_and(list::is_stdin)
+        self.file.as_deref().is_some_and(run_list::is_stdin)
     }
 
     /// Refuses flags that a run with a configuration file would ignore.
@@ -131,13 +110,10 @@ impl HostArgs {
     /// # Errors
     /// If an argument is invalid, or this process may not ping.
     pub fn config(&self, is_interactive: bool) -> anyhow::Result<(Config, String)> {
-        let listed = self
-            .file
-            .as_deref()
-            .map(list::read)
-            .transpose()?
-            .unwrap_or_default();
-        let (listed, names) = split_names(overlaps::resolve(&self.hosts, listed)?);
+        let (listed, names) = match &self.file {
+            Some(file) => run_list::read(file, &self.hosts)?,
+            None => (Vec::new(), HostNames::default()),
+        };
         let groups = Groups {
             names,
             ..self.groups(&listed)?
@@ -174,17 +150,17 @@ impl HostArgs {
         }
     }
 
+    /// Sorts the arguments and the `listed` hosts into groups. The list has each host only once.
     fn groups<'a>(&'a self, listed: &'a [String]) -> Result<Groups<'a>, Errors> {
-        let (mut groups, mut seen) = (Groups::default(), HashSet::new());
-        let [mut errors, mut skipped] = [&self.hosts[..], listed].map(|hosts| {
-            let mut errors = Vec::new();
-            for host in hosts.iter().filter(|host| seen.insert(*host)) {
-                if let Err(error) = self.add(host, &mut groups) {
-                    errors.push(format!("{}: {error}", quoted(host)));
-                }
-            }
-            errors
-        });
+        let (mut groups, mut given) = (Groups::default(), BTreeSet::new());
+        let mut add = |host: &'a String| {
+            let error = self.add(host, &mut groups).err()?;
+            Some(format!("{}: {error}", quoted(host)))
+        };
+        let arguments = self.hosts.iter().filter(|&host| given.insert(host));
+        let mut errors: Vec<_> = arguments.filter_map(&mut add).collect();
+        let listed = listed.iter().filter(|&host| !given.contains(host));
+        let mut skipped: Vec<_> = listed.filter_map(add).collect();
         if groups.size == 0 {
             errors.append(&mut skipped);
         }
@@ -271,9 +247,7 @@ impl HostArgs {
         ] {
             if !hosts.is_empty() {
                 writeln!(text, "- name: {name}\n  probe: {probe}\n  targets:")?;
-                for host in hosts {
-                    writeln!(text, "  - {}", groups.item(host))?;
-                }
+                groups.names.write_targets(hosts, &mut text)?;
             }
         }
         Ok(text)

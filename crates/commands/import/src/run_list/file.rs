@@ -1,17 +1,17 @@
-//! `heartprobe run --file`.
+//! Reads a list from a file or from standard input.
 
 use std::{
-    collections::HashSet,
     fs::File,
-    hash::{BuildHasher as _, RandomState},
+    hash::BuildHasher as _,
     io::{self, BufRead as _, BufReader, Read},
     path::Path,
 };
 
+use foldhash::{HashSet, quality::RandomState};
 use heartprobe_config::{Errors, MOST_TARGETS};
-use heartprobe_import::{HostList, ListedHost};
+use heartprobe_incident_types::text;
 
-use crate::commands::words::counted;
+use crate::{HostList, ListedHost};
 
 /// The limit of a configuration file.
 const MAX_BYTES: u64 = 128 << 20;
@@ -22,6 +22,7 @@ const MAX_LINES: usize = MOST_TARGETS + 100;
 /// How many skipped lines are named.
 const MAX_SKIPPED: usize = 5;
 
+/// Returns whether a file name stands for standard input.
 pub fn is_stdin(file: &Path) -> bool {
     file == "-" || file == "/dev/stdin"
 }
@@ -69,14 +70,14 @@ pub fn read(file: &Path) -> Result<Vec<ListedHost>, Errors> {
 pub fn too_many() -> String {
     format!(
         "too many hosts: the limit is {}; split the list",
-        counted(MOST_TARGETS, "host")
+        text::hosts(MOST_TARGETS as u32)
     )
 }
 
 /// Reads a list, and stops at too many different lines: parsing them would take gigabytes.
 fn read_bounded(source: impl Read, max_lines: usize) -> io::Result<Vec<u8>> {
     let mut source = BufReader::new(source.take(MAX_BYTES + 1));
-    let (mut bytes, mut seen, hasher) = (Vec::new(), HashSet::new(), RandomState::new());
+    let (mut bytes, mut seen, hasher) = (Vec::new(), HashSet::default(), RandomState::default());
     while let length @ 1.. = source.read_until(b'\n', &mut bytes)? {
         for line in bytes[bytes.len() - length..].split(|&byte| byte == b'\r') {
             if !line.trim_ascii_start().starts_with(b"#")

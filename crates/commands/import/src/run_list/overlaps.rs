@@ -1,16 +1,14 @@
 //! Makes each host of a list appear once. Lists often have both a network and some of its hosts,
 //! which a configuration refuses.
 
-use std::{
-    collections::HashSet,
-    net::{IpAddr, SocketAddr},
-};
+use std::net::{IpAddr, SocketAddr};
 
+use foldhash::HashSet;
 use heartprobe_config::{Errors, MOST_TARGETS};
-use heartprobe_import::ListedHost;
 use heartprobe_values::address::{self, AddressKind};
 
-use super::list::too_many;
+use super::file::too_many;
+use crate::ListedHost;
 
 type Endpoint = (IpAddr, Option<u16>);
 
@@ -24,7 +22,7 @@ pub fn resolve(
         return Ok(listed);
     }
     drop_ambiguous_names(arguments, &mut listed);
-    let mut taken = HashSet::new();
+    let mut taken = HashSet::default();
     let mut take = |text: &str| {
         let mut free = endpoints(text);
         free.retain(|&endpoint| taken.insert(endpoint));
