@@ -27,7 +27,7 @@ pub fn read(text: &str, group: &mut ImportedGroup) {
 
 /// Returns what is not imported of a line, and why.
 fn read_line(words: &[&str], group: &mut ImportedGroup) -> Result<(), String> {
-    let line = words.join(" ");
+    let line = || words.join(" ");
     let (host, rest) = match words {
         [] => return Ok(()),
         ["-" | "*" | "•", host, rest @ ..] | [host, rest @ ..] => {
@@ -35,11 +35,12 @@ fn read_line(words: &[&str], group: &mut ImportedGroup) -> Result<(), String> {
         }
     };
     if is_heading(host) {
-        return Err(format!("{line:?} is a heading"));
+        return Err(format!("{:?} is a heading", line()));
     }
     if is_range(host, &rest) {
         return Err(format!(
-            "{line:?} is a range; write a network such as 192.0.2.0/24, or each address"
+            "{:?} is a range; write a network such as 192.0.2.0/24, or each address",
+            line()
         ));
     }
     group.try_add(host, None, &Labels::new())?;
@@ -63,7 +64,7 @@ fn is_range(first: &str, rest: &str) -> bool {
     let last = RANGE_SIGNS
         .iter()
         .find_map(|sign| rest.strip_prefix(sign)?.split_whitespace().next());
-    is_ip(first) && last.is_some_and(|last| is_ip(last) || last.parse::<u8>().is_ok())
+    last.is_some_and(|last| is_ip(last) || last.parse::<u8>().is_ok()) && is_ip(first)
 }
 
 #[cfg(test)]

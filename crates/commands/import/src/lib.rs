@@ -21,12 +21,12 @@ mod smokeping_prober;
 pub mod table;
 
 use std::{
-    collections::HashSet,
     path::{Path, PathBuf},
     process::ExitCode,
 };
 
 use anyhow::anyhow;
+use foldhash::{HashSet, HashSetExt as _};
 use heartprobe_os::{program::refuse, stdout};
 use heartprobe_values::is_invisible;
 use heartprobe_yaml::problem::{self, Errors, Place, Problems};

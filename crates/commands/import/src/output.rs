@@ -1,11 +1,8 @@
 //! The configuration that is written.
 
-use std::{
-    collections::{HashMap, HashSet},
-    fmt,
-    time::Duration,
-};
+use std::{fmt, time::Duration};
 
+use foldhash::{HashMap, HashSet};
 use heartprobe_config::labels::unreserved;
 use heartprobe_fleet::{
     Probe,

@@ -90,6 +90,10 @@ pub fn split(text: &str, delimiter: u8) -> (Vec<Row>, Option<OpenQuote>) {
 }
 
 fn tidy(cell: &str) -> String {
+    // Most cells are one plain word, and a table can have millions.
+    if cell.bytes().all(|byte| byte.is_ascii_graphic()) {
+        return cell.to_owned();
+    }
     let words = cell.split(|c: char| c == '\0' || c.is_whitespace() || is_invisible(c));
     words
         .filter(|word| !word.is_empty())
