@@ -1,11 +1,8 @@
 //! Finds duplicate targets and services.
 
-use std::{
-    collections::{BTreeMap, HashMap},
-    fmt,
-    net::IpAddr,
-};
+use std::{collections::BTreeMap, fmt, hash::BuildHasher as _, net::IpAddr};
 
+use foldhash::{HashMap, HashSet, quality::RandomState};
 use heartprobe_fleet::{Class, Identity};
 use heartprobe_yaml::{
     Node,
@@ -22,7 +19,7 @@ pub(super) fn find_targets(
     path: &Path<'_>,
     problems: &Problems,
 ) {
-    let mut order: Vec<u32> = (0..targets.len() as u32).collect();
+    let mut order = possible_duplicates(targets);
     let key = |&number: &u32| {
         let target = &targets[number as usize];
         // One server can have several paths and virtual hosts.
@@ -83,9 +80,25 @@ pub(super) fn find_targets(
     }
 }
 
+/// Returns the numbers of the targets that may share their host and port. Hashing a long list is
+/// much cheaper than sorting it.
+fn possible_duplicates(targets: &[ConfiguredTarget]) -> Vec<u32> {
+    let state = RandomState::default();
+    let hash = |target: &ConfiguredTarget| state.hash_one((target.host.id(), target.port));
+    let mut seen: HashSet<u64> = HashSet::default();
+    let repeated: HashSet<u64> = targets
+        .iter()
+        .map(hash)
+        .filter(|&key| !seen.insert(key))
+        .collect();
+    (0..targets.len() as u32)
+        .filter(|&number| repeated.contains(&hash(&targets[number as usize])))
+        .collect()
+}
+
 /// Reports services that have the same name and host, since a beat identifies its service by these two alone.
 pub(super) fn find_services(targets: &[ConfiguredTarget], classes: &[Class], problems: &Problems) {
-    let mut known: HashMap<_, Place> = HashMap::new();
+    let mut known: HashMap<_, Place> = HashMap::default();
     for target in targets {
         // A target with invalid settings may have no class.
         let Some(class) = classes.get(target.class.get()) else {
