@@ -114,4 +114,6 @@ impl Tier {
 }
 
 #[cfg(test)]
+mod quarter_tests;
+#[cfg(test)]
 mod tests;

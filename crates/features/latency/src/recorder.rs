@@ -96,6 +96,7 @@ impl Recording {
         if sampled == 0 {
             return;
         }
+        let rtts = self.sampler.few_rtts();
         let series = self
             .sampler
             .take((sampled as f64 / TIERS[0].step as f64).min(1.0));
@@ -103,6 +104,9 @@ impl Recording {
             return;
         }
         let written = self.store.append(time, &series);
+        if written.is_ok() {
+            self.store.keep_rtts(rtts);
+        }
         note_damage(self.store.take_damaged());
         self.failures.record(&self.folder, &written);
     }

@@ -7,6 +7,9 @@ use crate::{PERCENTILES, Summary};
 /// The maximum number of round-trip times per step. Beyond it, a random sample is kept.
 const MOST_RTTS: usize = 1_024;
 
+/// The samples of one host in a minute.
+const RTTS_PER_HOST: usize = 12;
+
 /// What a host was when it was sampled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HostState {
@@ -72,14 +75,18 @@ impl Samples {
         self.correction += samples;
     }
 
+    /// Returns the round-trip times so far, unless they are more than one host gives in a minute.
+    pub(crate) fn few_rtts(&self) -> Option<Vec<PackedRtt>> {
+        (self.rtts.len() <= RTTS_PER_HOST).then(|| self.rtts.clone())
+    }
+
     /// Returns the summary and starts again; `None` without samples. The monitor ran for the fraction `sampled` of the step.
     pub fn take(&mut self, sampled: f64) -> Option<Summary> {
         let [up, down, maintenance, unknown] = self.states.map(f64::from);
         let all = Some(up + down + maintenance + unknown).filter(|&all| all > 0.0)?;
-        self.rtts.sort_unstable();
-        let (rtts, pings) = (&self.rtts, self.answered + self.lost);
+        let pings = self.answered + self.lost;
         let summary = Summary {
-            rtts: (!rtts.is_empty()).then(|| PERCENTILES.map(|percent| percentile(rtts, percent))),
+            rtts: percentiles(&mut self.rtts),
             loss: (pings > 0).then(|| self.lost as f64 / pings as f64),
             observed: sampled * (up + down) / all,
             down: (down + self.correction).clamp(0.0, up + down) / (up + down).max(1.0),
@@ -94,6 +101,12 @@ impl Samples {
         };
         Some(summary)
     }
+}
+
+/// Sorts the times and returns their [`PERCENTILES`], ns; `None` if there are no times.
+pub(crate) fn percentiles(rtts: &mut [PackedRtt]) -> Option<[u32; 5]> {
+    rtts.sort_unstable();
+    (!rtts.is_empty()).then(|| PERCENTILES.map(|percent| percentile(rtts, percent)))
 }
 
 /// Returns a percentile of sorted times, ns. Between two ranks it is their mean: the upper of the

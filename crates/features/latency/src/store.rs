@@ -2,13 +2,26 @@
 //!
 //! Coarser steps are merged from the files, so a kill loses only the minute that was being collected.
 
-use std::{collections::HashMap, fs, io, path::PathBuf};
+use std::{
+    collections::{BTreeMap, HashMap},
+    fs, io,
+    path::PathBuf,
+};
 
 use crate::{
     DamagedFiles, FINE_SPAN, FINE_TIER, Summary, TIERS, Tier,
+    samples::percentiles,
     segment::{self, Segment, SegmentName},
 };
 use heartprobe_live::ranking::sort_by_rank;
+use heartprobe_rows::packed_rtt::PackedRtt;
+
+/// The samples of a series in the current quarter of an hour.
+#[derive(Debug, Default)]
+struct Quarter {
+    minutes: usize,
+    rtts: Vec<PackedRtt>,
+}
 
 /// The writer of a folder.
 #[derive(Debug)]
@@ -18,6 +31,7 @@ pub struct Store {
     /// The last minute that was written.
     last: Option<u64>,
     damaged: DamagedFiles,
+    quarters: BTreeMap<u64, Quarter>,
 }
 
 impl Store {
@@ -28,6 +42,7 @@ impl Store {
             most_bytes,
             last: None,
             damaged: DamagedFiles::new(),
+            quarters: BTreeMap::new(),
         }
     }
 
@@ -54,9 +69,23 @@ impl Store {
                 self.write(tier, ended, &merged)?;
             }
         }
+        // After a step of the clock, repeated minutes replace the earlier ones.
+        if is_new_quarter || last >= Some(time) {
+            self.quarters.clear();
+        }
         self.write(TIERS[0], time, series)?;
         self.last = Some(time);
         Ok(())
+    }
+
+    /// Keeps the samples of the minute that was just appended, for its step of 15 minutes. The
+    /// percentiles of a host's minutes can miss the median of that step by a tenth.
+    pub(crate) fn keep_rtts(&mut self, series: Vec<(u64, Vec<PackedRtt>)>) {
+        for (key, rtts) in series {
+            let quarter = self.quarters.entry(key).or_default();
+            quarter.minutes += 1;
+            quarter.rtts.extend(rtts);
+        }
     }
 
     /// Writes a step of [`FINE_TIER`], and removes the expired ones.
@@ -108,7 +137,17 @@ impl Store {
         }
         Ok(parts
             .into_iter()
-            .map(|(key, parts)| (key, Summary::merge(&parts)))
+            .map(|(key, parts)| {
+                let mut summary = Summary::merge(&parts);
+                // After a restart, only the files have the earlier minutes.
+                if tier == TIERS[1]
+                    && let Some(quarter) = self.quarters.get_mut(&key)
+                    && quarter.minutes == parts.len()
+                {
+                    summary.rtts = percentiles(&mut quarter.rtts);
+                }
+                (key, summary)
+            })
             .collect())
     }
 

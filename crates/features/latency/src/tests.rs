@@ -122,7 +122,7 @@ fn samples_of_many_hosts_keep_their_percentiles() {
 }
 
 /// Returns a time of a link with a median of 22 ms, a p95 of 61 ms and a p99 of 265 ms, ns.
-fn heavy_tail(ping: u64) -> u32 {
+pub(crate) fn heavy_tail(ping: u64) -> u32 {
     let uniform = (probe_common::siphash::identity(&ping.to_string()) % 100_000 + 1) as f64 / 1e5;
     (1e6 * (19.0 + 1.45 * uniform.powf(-1.115))) as u32
 }
@@ -149,7 +149,7 @@ fn merged_steps_keep_the_percentiles_of_a_heavy_tail() {
         .into_iter()
         .flat_map(|hosts| [1, 2, 3].map(|tier| (hosts, tier)))
     {
-        // Five percentiles of each minute do not determine the median of 180 pings any better.
+        // Without the samples, as after a restart, minutes give a host's median no better.
         let max_error = if (hosts, tier) == (1, 1) { 0.03 } else { 0.02 };
         let mut ratios = Vec::new();
         for point in points(folder.path(), hosts, tier) {

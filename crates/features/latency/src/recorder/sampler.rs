@@ -2,8 +2,8 @@
 //!
 //! A step holds the 5th, 25th, 50th, 75th and 95th percentile of the round-trip times. The monitor
 //! samples each host's newest reply every 5 s, or every 20 s above 50,000 hosts. The percentiles of
-//! a longer step are estimated from those of its parts. A step's loss counts every ping outside of
-//! outages.
+//! a longer step are estimated from those of its parts, except for a single host's 15 minutes. A
+//! step's loss counts every ping outside of outages.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -13,6 +13,7 @@ use std::{
 
 use heartprobe_fleet::{Fleet, Target};
 use heartprobe_live::{parent_windows::ParentWindows, snapshot::Live};
+use heartprobe_rows::packed_rtt::PackedRtt;
 use probe_common::index::TargetIndex;
 
 use super::downtime::{self, Change, OutageClock};
@@ -227,6 +228,17 @@ impl Sampler {
         self.exposed = exposed
             .map(|(number, (_, series))| (series, number))
             .collect();
+    }
+
+    /// Returns this minute's samples of the series that have few. A large fleet saves that memory.
+    pub fn few_rtts(&self) -> Vec<(u64, Vec<PackedRtt>)> {
+        if self.fleet.is_large() {
+            return Vec::new();
+        }
+        self.series
+            .iter()
+            .filter_map(|series| Some((series.key, series.samples.few_rtts()?)))
+            .collect()
     }
 
     /// Ends the minute, of which the fraction `sampled` has samples. Publishes groups and zones, and returns all series.
