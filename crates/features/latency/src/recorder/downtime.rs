@@ -90,6 +90,14 @@ impl OutageClock {
         changes: &[Change],
         latest: Change,
     ) -> (HostState, f64) {
+        if changes.is_empty() && latest.at <= period.start {
+            // Nearly all hosts are as they were at the last sample.
+            match (*self, latest.state) {
+                (Self::UP, State::Up) => return (HostState::Up, 0.0),
+                (Self::DOWN, State::Dead) => return (HostState::Down, 0.0),
+                _ => {}
+            }
+        }
         if *self == Self::NEW {
             let was_up = changes.iter().chain([&latest]).any(|own| own.state.is_up());
             *self = match latest.state {

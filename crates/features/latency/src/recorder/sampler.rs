@@ -81,6 +81,9 @@ fn parent_cover(live: &Live, fleet: &Fleet) -> impl Fn(&Target) -> bool {
     let overview = live.overview();
     let windows = ParentWindows::of(&overview);
     move |target: &Target| {
+        if fleet.class_of(target).parents.is_empty() {
+            return false;
+        }
         // In a sharded cluster, a host has another number in the whole fleet.
         let host = overview.fleet.find_key(fleet.key_of(target));
         host.is_some_and(|host| windows.cover(&overview, host))
@@ -117,6 +120,7 @@ impl Sampler {
         let start = self.last_due.replace(due).unwrap_or(due);
         let period = start..due.max(start + 1);
         let changes = downtime::changes_since(live, &snapshot.fleet, period.start);
+        let mut changes = changes.iter().peekable();
         let rows = live.observed.table.rows();
         let cover = (!snapshot.maintenance.is_empty()).then(|| parent_cover(live, &snapshot.fleet));
         for (host, target) in snapshot.fleet.iter() {
@@ -129,6 +133,7 @@ impl Sampler {
             let pings = if is_same_host { pings } else { [0; 2] };
             let rtt = (seq != 0 && seq != cursor.seq).then_some(rtt);
             (cursor.seq, cursor.tally) = (seq, tally);
+            let changed = changes.next_if(|&(&next, _)| next == host);
             let verdict = snapshot.verdict(host);
             let is_covered = cover
                 .as_ref()
@@ -140,7 +145,7 @@ impl Sampler {
             } else {
                 clock.sample(
                     &period,
-                    changes.get(&host).map_or(&[], Vec::as_slice),
+                    changed.map_or(&[][..], |(_, own)| own.as_slice()),
                     latest,
                 )
             };
