@@ -4,6 +4,8 @@
 mod downtime;
 pub mod fine;
 mod sampler;
+#[cfg(test)]
+mod tests;
 
 use std::{
     convert::Infallible,
