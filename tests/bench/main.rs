@@ -14,6 +14,7 @@ mod plot;
 mod production;
 mod rate;
 mod reliability;
+mod round_trips;
 mod rtt;
 mod shapes;
 mod table;

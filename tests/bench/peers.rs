@@ -5,6 +5,7 @@ pub mod blackbox;
 pub mod exporter;
 pub mod fping;
 mod masscan;
+pub mod ping;
 mod scanner;
 pub mod smokeping;
 mod zmap;
@@ -126,7 +127,7 @@ fn own(fleet: &Fleet, plan: &Plan) -> Vec<Line> {
 }
 
 /// Returns what a program said last, for a reason.
-fn last_line(said: &str) -> String {
+pub fn last_line(said: &str) -> String {
     let last = said.lines().rfind(|line| !line.trim().is_empty());
     last.unwrap_or("it says nothing")
         .chars()

@@ -1,137 +1,204 @@
-//! The round-trip time as XDP takes it, beside the one that the sockets take, idle and busy.
+//! The round-trip times that heartprobe and its peers report, on idle and on busy cores.
 //!
-//! All see the same fleet over the same wire; what differs is where the pong's time is taken.
+//! All ping by ICMP, and the same network stack answers. Signed UDP has a table of its own, in
+//! which only the responder differs.
 
-use std::{process::Command, thread, time::Duration};
+use std::{fs, process::Command, thread, time::Duration};
 
-use heartprobe_rig::{
-    metrics,
-    quantiles::{Histogram, quantile},
-    usage::cores,
+use comfy_table::Table;
+use heartprobe_rig::usage::cores;
+use heartprobe_tests::{
+    agent::{HOST, MONITOR},
+    daemon::{Daemon, folder, heartprobe},
+    net::WIRE,
+    privilege,
+    process::{Process, eventually},
 };
-use heartprobe_tests::{http, privilege, process::Process};
 
 use crate::{
     Plan,
     fleet::{Engine, Fleet},
-    peers::{blackbox, fping, smokeping},
-    table::{self, bound, time},
+    peers::{blackbox, fping, last_line, ping, smokeping},
+    progress,
+    round_trips::{Load, RoundTrips},
+    table::{self, digits},
 };
 
 /// Small enough that an idle machine is idle.
-const TARGETS: u32 = 1_000;
+const FLEET: Load = Load::each_second(1_000);
 
-/// Until the first pings, which wait for the neighbour's address, are over.
-const WARM_UP: Duration = Duration::from_secs(3);
+/// Slow enough that every tool sleeps between two pings.
+const LONE_HOST: Load = Load {
+    hosts: 1,
+    interval: Duration::from_millis(40),
+};
 
-/// Between two pings of a target.
-const EACH: Duration = Duration::from_secs(1);
+/// Until each host has had its first ping.
+const WARM_UP: Duration = Duration::from_millis(1_500);
 
-const SHARES: [f64; 4] = [0.5, 0.9, 0.99, 1.0];
+struct Peer {
+    name: &'static str,
+    program: &'static str,
+    /// A fleet that does not overload it; `None` if it pings only one host.
+    fleet: Option<Load>,
+    measure: fn(&Fleet, Load, Duration) -> Result<RoundTrips, String>,
+}
 
-/// A program, and how the cells of its row are measured.
-type Peer = (
-    &'static str,
-    fn(&Fleet, Duration) -> Result<Vec<String>, String>,
-);
-
-const PEERS: [Peer; 3] = [
-    ("fping", |fleet, window| {
-        Ok(cells_of_times(&fping::round_trips(fleet, TARGETS, window)))
-    }),
-    (blackbox::PROGRAM, |fleet, window| {
-        Ok(cells_of_times(&blackbox::run(fleet, TARGETS, window)?.1))
-    }),
-    (smokeping::PROGRAM, |fleet, window| {
-        let exporter = smokeping::start(fleet, TARGETS)?;
-        let scrape = || {
-            http::get(&fleet.net.monitor, exporter.at, "/metrics")
-                .expect("it serves")
-                .body
-        };
-        Ok(cells_of_histogram(
-            "smokeping_response_duration_seconds",
-            window,
-            scrape,
-        ))
-    }),
+const PEERS: [Peer; 4] = [
+    Peer {
+        name: "iputils ping",
+        program: "ping",
+        fleet: None,
+        measure: ping::round_trips,
+    },
+    Peer {
+        name: "fping",
+        program: "fping",
+        fleet: Some(FLEET),
+        measure: fping::round_trips,
+    },
+    Peer {
+        name: "blackbox_exporter",
+        program: blackbox::PROGRAM,
+        fleet: Some(Load::each_second(100)),
+        measure: blackbox::round_trips,
+    },
+    Peer {
+        name: "smokeping_prober",
+        program: smokeping::PROGRAM,
+        // With 100 hosts it keeps the rate, but replies wait for milliseconds.
+        fleet: Some(Load::each_second(10)),
+        measure: smokeping::round_trips,
+    },
 ];
 
-/// Measures all ways, idle and busy, and prints the table.
+/// Measures and prints the three tables.
 pub fn run(plan: &Plan) {
-    let mut table = table::new(&["", "cores", "pongs", "mean", "p50", "p90", "p99", "max"]);
-    for busy in [false, true] {
-        let cores = if busy { "busy" } else { "idle" };
-        let mut add = |name: &str, cells: Result<Vec<String>, String>| match cells {
-            Ok(cells) => {
-                table.add_row([name.into(), cores.into()].into_iter().chain(cells));
-            }
-            Err(reason) => println!("{name}: not measured: {reason}"),
-        };
-        for engine in Engine::of_this_machine() {
-            add(engine.name(), Ok(heartprobe(engine, busy, plan.window)));
-        }
-        let fleet = Fleet::without_reflector();
-        for (program, measure) in PEERS {
-            let _work = work(&fleet, busy, plan.window);
-            let installed = privilege::check(&[program]);
-            add(
-                program,
-                installed.and_then(|()| measure(&fleet, plan.window)),
-            );
-        }
+    let window = plan.window;
+    let fleet = icmp_table(FLEET, |peer| peer.fleet, window);
+    println!("Round-trip times by ICMP: a fleet, each host once a second\n\n{fleet}\n");
+    let lone = icmp_table(LONE_HOST, |_| Some(LONE_HOST), window);
+    let interval = LONE_HOST.interval;
+    println!("Round-trip times by ICMP: a lone host, every {interval:?}\n\n{lone}\n");
+    let mut signed = new_table();
+    for (name, has_xdp) in [("default agent", false), ("XDP reflector", true)] {
+        add_row(&mut signed, name, LONE_HOST, |fleet| {
+            signed_udp(fleet, has_xdp, window)
+        });
     }
-    println!("Round-trip times: {TARGETS} targets once a second\n\n{table}\n");
+    println!("Round-trip times by signed UDP: a lone host, with sockets and TC\n\n{signed}\n");
     println!(
-        "Means are exact. A percentile with < is the bound of a bucket in the program's histogram. Busy:\n\
-         {} processes of ordinary priority that only count.\n",
+        "- Each measurement takes {window:?}. Rates are pings a second.\n\
+         - A higher rate keeps caches warm. Only the lone host has the same rate for all tools.\n\
+         - Means are exact. A percentile with < is the bound of a bucket in the tool's histogram.\n\
+         - Busy: {} processes of ordinary priority spin.\n",
         cores()
     );
 }
 
-fn heartprobe(engine: Engine, busy: bool, window: Duration) -> Vec<String> {
-    let fleet = Fleet::of(engine);
-    let daemon = fleet.monitor(TARGETS, engine, EACH, "groups");
-    let _work = work(&fleet, busy, window);
+fn new_table() -> Table {
+    table::new(&[
+        "",
+        "set rate",
+        "idle: rate",
+        "mean",
+        "p50",
+        "p99",
+        "busy: rate",
+        "mean",
+        "p50",
+        "p99",
+    ])
+}
+
+fn icmp_table(own: Load, load_of: fn(&Peer) -> Option<Load>, window: Duration) -> Table {
+    let mut table = new_table();
+    for engine in Engine::of_this_machine() {
+        let config = Fleet::config(own.hosts, engine, own.interval, "groups");
+        let config = config.replace("timeout:", "probe: icmp, timeout:");
+        add_row(&mut table, engine.name(), own, |fleet| {
+            Ok(monitor(fleet, &config, window))
+        });
+    }
+    for peer in PEERS {
+        if let Some(load) = load_of(&peer) {
+            add_row(&mut table, peer.name, load, |fleet| {
+                privilege::check(&[peer.program])?;
+                (peer.measure)(fleet, load, window)
+            });
+        }
+    }
+    table
+}
+
+/// Measures on idle and on busy cores, each time in a new network.
+fn add_row(
+    table: &mut Table,
+    name: &str,
+    load: Load,
+    measure: impl Fn(&Fleet) -> Result<RoundTrips, String>,
+) {
+    progress(name, load.hosts);
+    let mut row = vec![name.to_owned(), digits(load.rate())];
+    for spinners in [0, cores()] {
+        let fleet = Fleet::without_reflector();
+        // No tool's first ping should wait for ARP.
+        fleet.net.monitor.run("fping", &["-q", HOST]);
+        let _spinners: Vec<_> = (0..spinners).map(|_| spin(&fleet)).collect();
+        row.extend(match measure(&fleet) {
+            Ok(round_trips) => round_trips.cells(load),
+            Err(reason) => {
+                println!("{name}: not measured: {reason}");
+                ["-", "not measured", "-", "-"].map(String::from)
+            }
+        });
+    }
+    table.add_row(row);
+}
+
+fn monitor(fleet: &Fleet, config: &str, window: Duration) -> RoundTrips {
+    let daemon = Daemon::run(&fleet.net.monitor, config);
     thread::sleep(WARM_UP);
-    cells_of_histogram("heartprobe_rtt_seconds", window, || daemon.metrics())
+    RoundTrips::of_histogram(
+        "heartprobe_rtt_seconds",
+        window,
+        || daemon.metrics(),
+        |scrape| scrape.sum("heartprobe_pings_missed_total", &[]),
+    )
 }
 
-fn cells_of_times(sorted: &[f64]) -> Vec<String> {
-    let mean = sorted.iter().sum::<f64>() / sorted.len() as f64;
-    let mut cells = vec![sorted.len().to_string(), time(mean)];
-    cells.extend(SHARES.map(|share| quantile(sorted, share).map_or("-".into(), time)));
-    cells
-}
-
-/// Describes what the histogram `name` observes during a `window`.
-fn cells_of_histogram(name: &str, window: Duration, scrape: impl Fn() -> String) -> Vec<String> {
-    let times = || {
-        let (text, mut times) = (scrape(), Histogram::default());
-        let read = metrics::read(text.as_bytes(), |sample| times.add(name, sample));
-        read.expect("its metrics are valid");
-        times
+/// Pings an agent. Without XDP, each reply waits for the agent to wake up.
+fn signed_udp(fleet: &Fleet, has_xdp: bool, window: Duration) -> Result<RoundTrips, String> {
+    let files = folder();
+    let [key, file] = ["key", "agent.yml"].map(|name| files.path().join(name));
+    fs::write(&key, "000102030405060708090a0b0c0d0e0f").expect("the folder is ours");
+    let keys = format!("keys: {{current: '{}'}}\n", key.display());
+    let (reflect, ready) = if has_xdp {
+        // A veth drops the replies of native XDP unless its other end has XDP, too.
+        let reflect = format!("reflect: {{xdp: [{WIRE}], xdp_mode: generic}}\n");
+        (reflect, "the kernel answers")
+    } else {
+        (String::new(), "answering pings")
     };
-    let before = times();
-    thread::sleep(window);
-    let times = times().since(&before);
-    let mut cells = vec![times.count().to_string(), time(times.mean())];
-    cells.extend(SHARES.map(|share| bound(times.quantile(share))));
-    cells
+    let config = format!("{keys}host: {HOST}\nmonitors: [{MONITOR}]\nsocket: off\n{reflect}");
+    fs::write(&file, config).expect("the folder is ours");
+    let mut command = heartprobe();
+    command.args(["agent", "--config.file"]).arg(&file);
+    let agent = Process::start(&fleet.net.fleet, &mut command);
+    if !eventually(Duration::from_secs(20), || agent.stderr().contains(ready)) {
+        return Err(last_line(&agent.stderr()));
+    }
+    let (engine, interval) = (Engine::SocketTc.config(), LONE_HOST.interval);
+    let config = format!(
+        "{keys}{engine}defaults: {{interval: {interval:?}, timeout: {interval:?}}}\n\
+         groups: [{{name: fleet, targets: [{HOST}]}}]\n"
+    );
+    Ok(monitor(fleet, &config, window))
 }
 
-/// Other work of ordinary priority on every core, if wanted; it ends when it is dropped. In the namespace, so that it ends
-/// with the bench in any case.
-fn work(fleet: &Fleet, wanted: bool, window: Duration) -> Vec<Process> {
-    // smokeping_prober takes 11 s to start.
-    let most = (5 * WARM_UP + 3 * window).as_secs();
-    let count = if wanted { cores() } else { 0 };
-    let start = |_| {
-        let mut shell = Command::new("sh");
-        shell
-            .arg("-c")
-            .arg(format!("ulimit -t {most}; while :; do :; done"));
-        Process::start(&fleet.net.fleet, &mut shell)
-    };
-    (0..count).map(start).collect()
+/// Keeps one core busy at ordinary priority, until the result is dropped.
+fn spin(fleet: &Fleet) -> Process {
+    let mut shell = Command::new("sh");
+    shell.args(["-c", "ulimit -t 120; while :; do :; done"]);
+    Process::start(&fleet.net.fleet, &mut shell)
 }

@@ -15,6 +15,7 @@ use super::exporter::Exporter;
 use crate::{
     fleet::{Fleet, addresses},
     line::Line,
+    round_trips::{Load, RoundTrips},
 };
 
 pub const PROGRAM: &str = "prometheus-blackbox-exporter";
@@ -29,6 +30,7 @@ const WARM_UP: Duration = Duration::from_secs(1);
 #[derive(Default)]
 struct Asked {
     probes: AtomicU64,
+    failures: AtomicU64,
     /// The round-trip time of each success, s.
     round_trips: Mutex<Vec<f64>>,
     stop: AtomicBool,
@@ -36,17 +38,34 @@ struct Asked {
 
 /// Returns what so many targets cost it.
 pub fn measure(fleet: &Fleet, targets: u32, window: Duration) -> Result<Line, String> {
-    run(fleet, targets, window).map(|(line, _)| line)
+    run(fleet, Load::each_second(targets), |exporter, asked| {
+        exporter.watch("blackbox_exporter", targets, window, || asked.counts())
+    })
 }
 
-/// Has it ping so many targets once a second each. Also returns the sorted round-trip times, s.
-pub fn run(fleet: &Fleet, targets: u32, window: Duration) -> Result<(Line, Vec<f64>), String> {
+/// Has it ping for `window`.
+pub fn round_trips(fleet: &Fleet, load: Load, window: Duration) -> Result<RoundTrips, String> {
+    run(fleet, load, |_, asked| {
+        let (started, failures) = (Instant::now(), asked.failures.load(Relaxed));
+        thread::sleep(window);
+        let times = asked.round_trips.lock().expect("no worker panics").clone();
+        let lost = asked.failures.load(Relaxed) - failures;
+        RoundTrips::of_times(times, lost, started.elapsed())
+    })
+}
+
+/// Requests probes while `watch` runs.
+fn run<T>(
+    fleet: &Fleet,
+    load: Load,
+    watch: impl FnOnce(&Exporter, &Asked) -> T,
+) -> Result<T, String> {
     let config = "modules: {bench: {timeout: 900ms, prober: icmp}}\n";
     let exporter = Exporter::start(fleet, PROGRAM, config, 9115)?;
-    let hosts: Vec<_> = addresses(targets).map(|host| host.to_string()).collect();
+    let hosts: Vec<_> = addresses(load.hosts).map(|host| host.to_string()).collect();
     let asked = Asked::default();
     let workers = WORKERS.min(hosts.len());
-    let line = thread::scope(|scope| {
+    let watched = thread::scope(|scope| {
         let begin = Instant::now();
         for worker in 0..workers {
             let share: Vec<_> = hosts
@@ -56,23 +75,20 @@ pub fn run(fleet: &Fleet, targets: u32, window: Duration) -> Result<(Line, Vec<f
                 .skip(worker)
                 .step_by(workers)
                 .collect();
-            let (asked, at, hosts) = (&asked, exporter.at, hosts.len());
+            let (asked, at) = (&asked, exporter.at);
             let connect = move || fleet.net.monitor.enter(|| Connection::open(at));
             scope.spawn(move || {
                 // What goes wrong shows in the counts.
-                let _ =
-                    connect().and_then(|connection| asked.ask(connection, &share, hosts, begin));
+                let _ = connect().and_then(|connection| asked.ask(connection, &share, load, begin));
             });
         }
         thread::sleep(WARM_UP);
         asked.round_trips.lock().expect("no worker panics").clear();
-        let line = exporter.watch("blackbox_exporter", targets, window, || asked.counts());
+        let watched = watch(&exporter, &asked);
         asked.stop.store(true, Relaxed);
-        line
+        watched
     });
-    let mut times = asked.round_trips.into_inner().expect("no worker panics");
-    times.sort_by(f64::total_cmp);
-    Ok((line, times))
+    Ok(watched)
 }
 
 impl Asked {
@@ -81,18 +97,18 @@ impl Asked {
         (self.probes.load(Relaxed) as f64, successes as f64)
     }
 
-    /// Asks for each of these hosts once a second, each at its place in the second.
+    /// Asks for each of these hosts once an interval, each at its place in the interval.
     fn ask(
         &self,
         mut connection: Connection,
         share: &[(usize, &str)],
-        hosts: usize,
+        load: Load,
         begin: Instant,
     ) -> io::Result<()> {
         for round in 0.. {
             for &(place, host) in share {
-                let due =
-                    begin + Duration::from_secs_f64(f64::from(round) + place as f64 / hosts as f64);
+                let intervals = f64::from(round) + place as f64 / f64::from(load.hosts);
+                let due = begin + load.interval.mul_f64(intervals);
                 thread::sleep(due.saturating_duration_since(Instant::now()));
                 if self.stop.load(Relaxed) {
                     return Ok(());
@@ -103,6 +119,8 @@ impl Asked {
                         .lock()
                         .expect("no worker panics")
                         .push(time);
+                } else {
+                    self.failures.fetch_add(1, Relaxed);
                 }
             }
         }

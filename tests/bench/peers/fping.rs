@@ -11,6 +11,7 @@ use crate::{
     cost,
     fleet::{Fleet, addresses},
     line::{Line, period},
+    round_trips::{Load, RoundTrips},
 };
 
 /// Pings a second. fping tells pings apart by 16 bits, and uses a number again after 10 s only: it ends with an error if it runs
@@ -56,16 +57,16 @@ pub fn measure(fleet: &Fleet, targets: u32, window: Duration) -> Result<Line, St
     })
 }
 
-/// Round-trip times in seconds of hosts that are pinged once a second for about `window`, the shortest first.
-pub fn round_trips(fleet: &Fleet, targets: u32, window: Duration) -> Vec<f64> {
-    let list = hosts_file(targets);
-    let mut command = command(&list, targets, 1.0, window.as_secs_f64());
-    let mut process = Process::start(&fleet.net.monitor, &mut command);
-    let ended = poll(window * 2 + Duration::from_mins(1), || process.ended());
-    assert!(ended.is_some(), "fping does not end");
-    let mut times: Vec<_> = process.stdout().lines().filter_map(round_trip).collect();
-    times.sort_by(f64::total_cmp);
-    times
+/// Pings for about `window`.
+pub fn round_trips(fleet: &Fleet, load: Load, window: Duration) -> Result<RoundTrips, String> {
+    let (list, rounds) = (hosts_file(load.hosts), load.rounds(window));
+    let mut command = command(
+        &list,
+        load.hosts,
+        load.interval.as_secs_f64(),
+        rounds.into(),
+    );
+    RoundTrips::of_command(fleet, &mut command, load.hosts * rounds, round_trip)
 }
 
 /// Returns a file for its `-f`.

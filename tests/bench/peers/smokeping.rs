@@ -8,6 +8,7 @@ use super::exporter::Exporter;
 use crate::{
     fleet::{Fleet, addresses},
     line::Line,
+    round_trips::{Load, RoundTrips},
 };
 
 pub const PROGRAM: &str = "prometheus-smokeping-prober";
@@ -15,21 +16,42 @@ pub const PROGRAM: &str = "prometheus-smokeping-prober";
 /// It starts with one host after the other, 10 ms apart.
 const START: Duration = Duration::from_millis(10);
 
-/// Has it ping so many targets once a second.
-pub fn start(fleet: &Fleet, targets: u32) -> Result<Exporter, String> {
+/// Starts it, and waits until it pings all hosts.
+fn start(fleet: &Fleet, Load { hosts, interval }: Load) -> Result<Exporter, String> {
     let mut config =
-        "targets:\n- interval: 1s\n  network: ip4\n  protocol: icmp\n  hosts:\n".to_owned();
-    for host in addresses(targets) {
+        format!("targets:\n- interval: {interval:?}\n  network: ip4\n  protocol: icmp\n  hosts:\n");
+    for host in addresses(hosts) {
         let _ = writeln!(config, "  - {host}");
     }
     let exporter = Exporter::start(fleet, PROGRAM, &config, 9374)?;
-    thread::sleep(START * targets + Duration::from_secs(1));
+    thread::sleep(START * hosts + Duration::from_secs(1));
     Ok(exporter)
+}
+
+/// Has it ping for `window`.
+pub fn round_trips(fleet: &Fleet, load: Load, window: Duration) -> Result<RoundTrips, String> {
+    let exporter = start(fleet, load)?;
+    // It counts no replies in its first second.
+    thread::sleep(Duration::from_secs(1));
+    let scrape = || {
+        let answer = http::get(&fleet.net.monitor, exporter.at, "/metrics");
+        answer.expect("it serves").body
+    };
+    let name = "smokeping_response_duration_seconds";
+    let mut round_trips = RoundTrips::of_histogram(name, window, scrape, |scrape| {
+        let replies = scrape.sum("smokeping_response_duration_seconds_count", &[]);
+        scrape
+            .sum("smokeping_requests_total", &[])
+            .saturating_sub(replies)
+    });
+    // It has no counter of losses, and a ping may be in flight during the last scrape.
+    round_trips.lost = round_trips.lost.saturating_sub(1);
+    Ok(round_trips)
 }
 
 /// Returns what so many targets cost it.
 pub fn measure(fleet: &Fleet, targets: u32, window: Duration) -> Result<Line, String> {
-    let exporter = start(fleet, targets)?;
+    let exporter = start(fleet, Load::each_second(targets))?;
     Ok(exporter.watch("smokeping_prober", targets, window, || {
         let answer = http::get(&fleet.net.monitor, exporter.at, "/metrics");
         let scrape = Scrape::parse(&answer.map(|answer| answer.body).unwrap_or_default());
