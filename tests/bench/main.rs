@@ -47,11 +47,14 @@ struct Plan {
     /// Whether faults are made, in place of measuring what things cost.
     reliability: bool,
     is_quick: bool,
+    /// Whether `production` runs without Prometheus, Alertmanager and the browser.
+    is_alone: bool,
 }
 
 const USAGE: &str = "usage: bench [--quick] [--targets N[,N…]] [--only PART[,PART…]] [--rounds N] [--plot FILE.svg]
        bench [--quick] [--targets N[,N…]] --against PROGRAM [--engine kernel|af-xdp|socket|socket-tc|sockets-alone] [--rounds N] [--interval SECONDS]
        bench [--targets N] --only shapes [--shapes NAME[,NAME…]]
+       bench [--targets N] [--rounds N] --alone    (production without Prometheus, Alertmanager and the browser)
        bench --reliability
 parts: rate, peers, production (which includes labels and routes), labels, routes, shapes, archive, rtt";
 
@@ -70,6 +73,7 @@ impl Plan {
             interval: Duration::from_secs(1),
             reliability: false,
             is_quick: false,
+            is_alone: false,
         };
         let mut most = fleet::MOST;
         while let Some(argument) = arguments.next() {
@@ -89,6 +93,7 @@ impl Plan {
                     plan.only = parts(&arguments.next().ok_or(USAGE)?)?;
                 }
                 "--shapes" => plan.shapes = shapes::select(&arguments.next().ok_or(USAGE)?)?,
+                "--alone" => plan.is_alone = true,
                 "--reliability" => plan.reliability = true,
                 "--plot" => plan.plot = Some(arguments.next().ok_or(USAGE)?.into()),
                 "--against" => plan.against = Some(arguments.next().ok_or(USAGE)?.into()),
@@ -102,6 +107,9 @@ impl Plan {
                 }
                 _ => return Err(USAGE.into()),
             }
+        }
+        if plan.is_alone && plan.only.is_empty() {
+            plan.only.push("production".into());
         }
         if plan.plot.is_some() && !plan.has("rate") && !plan.has("peers") {
             return Err("--plot draws the parts rate and peers: add them to --only".into());

@@ -66,7 +66,9 @@ pub fn run(plan: &Plan) {
         "chromium",
         "chromedriver",
     ];
-    if let Err(missing) = privilege::check(&peers) {
+    if plan.is_alone {
+        println!("The monitor runs without Prometheus, Alertmanager and the browser.\n");
+    } else if let Err(missing) = privilege::check(&peers) {
         return println!("Production: not measured: {missing}\n");
     }
     let inventory = Inventory::of(plan);
@@ -89,12 +91,22 @@ pub fn run(plan: &Plan) {
             time(bare.paced)
         );
         hosts.with_faults(&fleet.net, |hosts| {
-            measure(&fleet.net, hosts, inventory, bare, number == last)
+            measure(
+                &fleet.net,
+                hosts,
+                inventory,
+                bare,
+                number == last,
+                plan.is_alone,
+            )
         })
     };
     let rounds: Vec<_> = (1..=last).map(round).collect();
     rounds::print_cost(&rounds);
-    rounds::print_requirements(&rounds);
+    rounds::print_outage_cost(&rounds);
+    if !plan.is_alone {
+        rounds::print_requirements(&rounds);
+    }
 }
 
 fn measure(
@@ -103,14 +115,18 @@ fn measure(
     inventory: Inventory,
     bare: BareCost,
     is_last: bool,
+    is_alone: bool,
 ) -> Round {
     let (lists, data) = (folder(), folder());
     let routes = repository("deploy/alertmanager/alertmanager.yml");
-    let _alertmanager = alertmanager(&net.monitor, &routes, data.path());
-    let mut setup = Setup::start(net, inventory, lists.path());
+    let _alertmanager = (!is_alone).then(|| alertmanager(&net.monitor, &routes, data.path()));
+    let mut setup = Setup::start(net, inventory, lists.path(), is_alone);
     // The browser takes half a core to draw the map, which Prometheus would lack for the scrape.
-    let browser = with_priority(-PRIORITY, || Browser::start(&net.monitor));
-    browser.open(&format!("http://{}/", Daemon::web()));
+    let _browser = (!is_alone).then(|| {
+        let browser = with_priority(-PRIORITY, || Browser::start(&net.monitor));
+        browser.open(&format!("http://{}/", Daemon::web()));
+        browser
+    });
     thread::sleep(SETTLE);
 
     let began = SystemTime::now();
@@ -128,10 +144,14 @@ fn measure(
     watch(&mut setup, inventory, 2);
     let during = Phase::between([&middle, &Reading::take(&setup.daemon, hosts)], &setup);
     let opened = setup.opened(SITE, killed);
-    let aims = outage_aims(&during, killed, [opened, setup.pages.first().copied()]);
-    during.print("during the outage", aims);
-    // A second page may still be on its way.
-    setup.wait_until(Instant::now() + changes::UNTIL_PAGE);
+    if is_alone {
+        during.print("during the outage", Aims(Vec::new()));
+    } else {
+        let aims = outage_aims(&during, killed, [opened, setup.pages.first().copied()]);
+        during.print("during the outage", aims);
+        // A second page may still be on its way.
+        setup.wait_until(Instant::now() + changes::UNTIL_PAGE);
+    }
     print_incidents(&setup.daemon);
 
     let scraped = setup.query("timestamp(up{job='heartprobe'})");
@@ -145,7 +165,7 @@ fn measure(
         unsent: during.counts.unsent,
         pages: setup.pages.len(),
     };
-    if is_last {
+    if is_last && !is_alone {
         changes::replace_one_host(&mut setup, hosts);
         changes::reload(&mut setup, hosts);
         changes::restart(setup, net, hosts);
@@ -187,6 +207,7 @@ fn outage_aims(during: &Phase, killed: SystemTime, moments: [Option<SystemTime>;
         at_most("time until the site's incident opens", opened, 22.0, time),
         at_most("time until its page arrives", paged, 60.0, time),
         at_most("a scrape of alerts", during.scrapes[0][0], 2.0, time),
+        at_most("a scrape of details", during.scrapes[1][0], 5.0 / 3.0, time),
         (
             "lag during the outage under 10 ms at p99".into(),
             bound(lag),

@@ -140,6 +140,9 @@ impl Phase {
         );
         row("a scrape, as the monitor serves it", time(self.served));
         for (part, [longest, samples]) in ["alerts", "details"].into_iter().zip(self.scrapes) {
+            if longest.is_nan() {
+                continue;
+            }
             row(
                 &format!("longest scrape of {part}, as Prometheus times it"),
                 time(longest),

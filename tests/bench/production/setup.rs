@@ -34,7 +34,7 @@ pub const SITE: &str = "site=s0:";
 /// A monitor whose pages are counted.
 pub struct Setup<'a> {
     pub daemon: Daemon<'a>,
-    pub prometheus: Prometheus<'a>,
+    prometheus: Option<Prometheus<'a>>,
     pub lists: &'a Path,
     /// When each page about the first site arrived.
     pub pages: Vec<SystemTime>,
@@ -44,13 +44,14 @@ pub struct Setup<'a> {
 }
 
 impl<'a> Setup<'a> {
-    pub fn start(net: &'a Net, inventory: Inventory, lists: &'a Path) -> Self {
+    pub fn start(net: &'a Net, inventory: Inventory, lists: &'a Path, is_alone: bool) -> Self {
         let pager = net.monitor.enter(|| TcpListener::bind("127.0.0.1:9080"));
         let pager = pager.expect("the namespace is ours");
         pager.set_nonblocking(true).expect("a socket");
         Self {
             daemon: start_monitor(net, inventory, lists),
-            prometheus: Prometheus::start_with_config(&net.monitor, &prometheus_config()),
+            prometheus: (!is_alone)
+                .then(|| Prometheus::start_with_config(&net.monitor, &prometheus_config())),
             lists,
             pages: Vec::new(),
             single_page: None,
@@ -85,8 +86,9 @@ impl<'a> Setup<'a> {
 
     /// Returns the value of a query, or NaN.
     pub fn query(&self, query: &str) -> f64 {
-        let value = self.prometheus.query(query).pop();
-        value
+        self.prometheus
+            .as_ref()
+            .and_then(|prometheus| prometheus.query(query).pop())
             .and_then(|value| value.parse().ok())
             .unwrap_or(f64::NAN)
     }
