@@ -63,7 +63,6 @@ fn broken_path_shows_its_true_loss() {
 }
 
 #[test]
-#[ignore = "fails: the mesh shows 17.6 % for a loss of 20 %"]
 fn mesh_shows_the_true_loss_between_sites() {
     require_root!("nft", "prometheus");
     let net = Net::new();

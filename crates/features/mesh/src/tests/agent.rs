@@ -104,6 +104,31 @@ fn agent_stops_without_its_monitor() {
 }
 
 #[test]
+fn reports_show_the_true_loss_at_any_interval() {
+    for interval in [100, 200, 500, 1_000] {
+        let (mut agent, mut sent) = (assigned(interval, 4), Sent::default());
+        while sent.reports.len() < 12 {
+            let now = agent.next_round().unwrap();
+            sent.now = now;
+            agent.round(now, &KEYS, &mut sent);
+            // The peers take turns, so each round loses exactly one of its four pings.
+            for ping in sent.pings.drain(..) {
+                if ping.seq % 4 != ping.number % 4 {
+                    let pong = Message::ping(ping.number, ping.seq, 0, 0).pong(0, 0, 0, 0);
+                    agent.hear_pong(&pong, ping.to, now + 250_000);
+                }
+            }
+        }
+        for bytes in &sent.reports[2..] {
+            let peers = report(bytes, KEYS[0]).1.peers;
+            let lost: u8 = peers.iter().map(|peer| peer.lost).sum();
+            let all: u8 = peers.iter().map(|peer| peer.sent).sum();
+            assert_eq!((lost, all), (10, 40), "every {interval} ms");
+        }
+    }
+}
+
+#[test]
 fn rate_is_limited_whatever_monitors_say() {
     let mut agent = agent();
     for monitor in 0..5 {

@@ -25,6 +25,12 @@ struct Flight {
     delay: Option<u32>,
 }
 
+impl Flight {
+    fn is_past_timeout(&self, now: Moment) -> bool {
+        now.since(self.sent) > TIMEOUT
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct Peer {
     pub address: SocketAddr,
@@ -33,8 +39,8 @@ pub(super) struct Peer {
     pub zone: u32,
     seq: u32,
     in_flight: VecDeque<Flight>,
-    /// The round-trip times of the last pings, µs; `None`: lost.
-    recent: VecDeque<Option<u32>>,
+    /// The last judged pings, the oldest first. A report counts the first [`PERIOD`] of them.
+    recent: VecDeque<Flight>,
     streak: u32,
     streak_by_port: [u8; PORTS],
     has_answered: bool,
@@ -102,13 +108,8 @@ impl Peer {
 
     /// Counts the pings that are answered or have timed out, in order.
     pub fn judge(&mut self, now: Moment) {
-        let is_over =
-            |flight: &mut Flight| flight.delay.is_some() || now.since(flight.sent) > TIMEOUT;
+        let is_over = |flight: &mut Flight| flight.delay.is_some() || flight.is_past_timeout(now);
         while let Some(flight) = self.in_flight.pop_front_if(is_over) {
-            if self.recent.len() == PERIOD as usize {
-                self.recent.pop_front();
-            }
-            self.recent.push_back(flight.delay);
             let of_port = &mut self.streak_by_port[flight.port];
             if flight.delay.is_some() {
                 (self.streak, *of_port) = (0, 0);
@@ -117,6 +118,16 @@ impl Peer {
                 (self.streak, *of_port) =
                     (self.streak.saturating_add(1), of_port.saturating_add(1));
             }
+            self.recent.push_back(flight);
+        }
+        // Before its timeout a ping is judged only if it was answered. If such pings displaced
+        // older ones, reports would show too little loss.
+        while self
+            .recent
+            .get(PERIOD as usize)
+            .is_some_and(|next| next.is_past_timeout(now))
+        {
+            self.recent.pop_front();
         }
     }
 
@@ -127,16 +138,18 @@ impl Peer {
 
     /// Returns the results under the monitor's number for the peer; `None` if there are none.
     pub fn report(&self, peer: u32, now: Moment) -> Option<PeerReport> {
-        let mut delays: Vec<u32> = self.recent.iter().flatten().copied().collect();
+        let counted = self.recent.iter().take(PERIOD as usize);
+        let sent = counted.len();
+        let mut delays: Vec<u32> = counted.filter_map(|flight| flight.delay).collect();
         delays.sort_unstable();
         let silence = now.since(self.silent_since?).div_ceil(100 * MILLISECOND);
         // Random loss also hits the other ports.
         let failing = || self.streak_by_port.iter().filter(|&&lost| lost > 0);
         let has_bad_port = failing().min().is_some_and(|&lost| lost >= BAD_PORT);
-        (!self.recent.is_empty()).then(|| PeerReport {
+        (sent > 0).then(|| PeerReport {
             peer,
-            sent: self.recent.len() as u8,
-            lost: (self.recent.len() - delays.len()) as u8,
+            sent: sent as u8,
+            lost: (sent - delays.len()) as u8,
             streak: self.streak.try_into().unwrap_or(u8::MAX),
             has_answered: self.has_answered,
             has_bad_port: has_bad_port && !delays.is_empty(),
