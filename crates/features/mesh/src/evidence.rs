@@ -164,9 +164,12 @@ impl Evidence {
     /// Returns the links in trouble whose peers are known to have lived meanwhile.
     pub fn troubled(&self) -> impl Iterator<Item = ([HostId; 2], &Link)> {
         let links = self.links.all.iter().map(|(&ends, link)| (ends, link));
-        links.filter(|([_, to], link)| {
-            self.hosts[*to].known_alive(self.round, self.grace) >= link.needs_life
-        })
+        links.filter(|([_, to], link)| self.has_lived(*to, link))
+    }
+
+    /// Returns whether a link's peer is known to have lived while the link failed.
+    pub fn has_lived(&self, peer: HostId, link: &Link) -> bool {
+        self.hosts[peer].known_alive(self.round, self.grace) >= link.needs_life
     }
 
     /// Returns the rounds for which a path must be slow.

@@ -224,6 +224,12 @@ impl Judge {
             .collect();
     }
 
+    /// Returns whether a link belongs to a path that is cut.
+    pub fn is_partitioned(&self, evidence: &Evidence, ends: [HostId; 2]) -> bool {
+        self.suspects(IncidentKind::Partition)
+            .any(|cut| cut.covers(&evidence.zones, &evidence.hosts, ends))
+    }
+
     fn suspects(&self, kind: IncidentKind) -> impl Iterator<Item = Suspect> {
         let cases = self.cases.iter().filter(move |case| case.kind == kind);
         cases.map(|case| case.suspect)

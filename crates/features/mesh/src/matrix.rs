@@ -101,6 +101,8 @@ pub struct UnknownZone {
 struct Sum {
     links: f32,
     lossy_links: f32,
+    /// The links whose peers may have died. Their pings count as neither lost nor answered.
+    doubtful_links: f32,
     delay: MeanDelay,
     usual: MeanDelay,
 }
@@ -255,6 +257,7 @@ impl Mesh {
             hosts,
             cells,
             links,
+            round,
             ..
         } = &self.evidence;
         let mut sums: BTreeMap<[u32; 2], Sum> = BTreeMap::new();
@@ -266,18 +269,32 @@ impl Mesh {
                 sum.usual.add(cell.usual, cell.links());
             }
         }
-        for (ends, link) in self.evidence.troubled() {
-            if let Some(sum) =
-                place(ends.map(|host| hosts[host].zone)).and_then(|place| sums.get_mut(&place))
-            {
-                sum.lossy_links += self.loss_of(ends, link).unwrap_or_default() * links.weight();
+        for (&ends, link) in &links.all {
+            let [from, to] = ends.map(|host| hosts[host].zone);
+            let Some(sum) = place([from, to]).and_then(|place| sums.get_mut(&place)) else {
+                continue;
+            };
+            let Some(cell) = cells.get(from, to).filter(|cell| is_current(cell)) else {
+                continue;
+            };
+            // The cell may have had more or fewer links in earlier periods.
+            let reports: f32 = cell.history()[..PERIODS].iter().sum();
+            let report_weight = links.weight() * cell.links() / reports.max(1.0);
+            if !self.evidence.has_lived(ends[1], link) {
+                let doubtful = link.lost[1..=PERIODS].iter().filter(|&&lost| lost > 0);
+                sum.doubtful_links += report_weight * doubtful.count() as f32;
+            } else if link.is_cut(*round) && self.judge.is_partitioned(&self.evidence, ends) {
+                // Outside a partition, heavy loss makes some links look cut by chance.
+                sum.lossy_links += links.weight();
+            } else {
+                sum.lossy_links += report_weight * link.lost_in(PERIODS) / PERIOD as f32;
             }
         }
         let cells = sums.into_iter().map(|([row, column], sum)| MatrixCell {
             row,
             column,
             pairs: sum.links as u32,
-            loss: (sum.lossy_links / sum.links).min(1.0),
+            loss: (sum.lossy_links / (sum.links - sum.doubtful_links).max(1.0)).min(1.0),
             delay_seconds: sum.delay.get().map(seconds),
             usual_delay_seconds: sum.usual.get().map(seconds),
         });

@@ -81,7 +81,7 @@ pub struct Mesh {
     epoch: u32,
     pub(crate) fleet: Arc<Fleet>,
     pub(crate) evidence: Evidence,
-    judge: Judge,
+    pub(crate) judge: Judge,
     pub(crate) agents: AgentCounts,
     /// The start of the first round.
     origin: Moment,

@@ -412,3 +412,20 @@ fn matrix_leads_from_sites_to_pairs_of_hosts() {
         "{error}"
     );
 }
+
+#[test]
+fn matrix_shows_heavy_loss_truly_over_a_turn() {
+    let mut world = World::warm(SHAPE, 0);
+    world.faults.push(Box::new(
+        |packet: Packet| if packet.is_pong { 0.0 } else { 0.6 },
+    ));
+    world.run(100);
+    let mut losses = Vec::new();
+    for _ in 0..30 {
+        world.run(10);
+        let sites = world.mesh.matrix("", "").unwrap();
+        losses.extend(sites.cells.iter().map(|cell| cell.loss));
+    }
+    let mean = losses.iter().sum::<f32>() / losses.len() as f32;
+    assert!((mean - 0.6).abs() < 0.01, "{mean} of {losses:?}");
+}
