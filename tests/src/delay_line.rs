@@ -55,6 +55,8 @@ pub struct Arrival {
 pub struct LoggedPing {
     /// The ping.
     pub arrival: Arrival,
+    /// The address that sent it.
+    pub source: Ipv4Addr,
     /// When it arrived, since the Unix epoch.
     pub time: Duration,
     /// How long before that the monitor stamped it. It is zero for other programs.
@@ -155,6 +157,7 @@ impl Log {
         });
         self.pings.push(LoggedPing {
             arrival,
+            source: Ipv4Addr::from(*bytes[SOURCE..].first_chunk::<4>()?),
             time,
             send_delay: time.saturating_sub(stamped),
             rtt: None,

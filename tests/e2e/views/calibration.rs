@@ -2,6 +2,7 @@
 //! dashboards and the summary of `heartprobe run HOST...`. Times are in seconds.
 
 mod links;
+mod mesh;
 mod panels;
 mod paths;
 mod truth;
@@ -15,7 +16,7 @@ use std::{
 use heartprobe_latency::PERCENTILES;
 use heartprobe_tests::{
     daemon::{Daemon, folder, heartprobe, heartprobe_as_nobody},
-    delay_line::{DelayLine, LoggedPing},
+    delay_line::{Arrival, DelayLine, LoggedPing},
     grafana::list,
     net::Net,
     process::{Process, eventually, poll},
@@ -160,11 +161,11 @@ fn now() -> f64 {
 }
 
 /// Starts the delay line, and returns it with a folder that has its key.
-fn start_line(net: &Net) -> (DelayLine, TempDir) {
+fn start_line(net: &Net, link: fn(Arrival) -> Option<Duration>) -> (DelayLine, TempDir) {
     let files = folder();
     fs::write(files.path().join("key"), "07".repeat(16)).unwrap();
     (
-        DelayLine::with_key(&net.fleet, Key::from_bytes([7; 16]), links::play),
+        DelayLine::with_key(&net.fleet, Key::from_bytes([7; 16]), link),
         files,
     )
 }
@@ -183,7 +184,7 @@ fn monitor_shows_the_truth_without_ebpf() {
 
 fn calibrate_monitor(xdp: &str, receiver: &str) {
     let net = Net::new();
-    let (line, files) = start_line(&net);
+    let (line, files) = start_line(&net, links::play);
     let scraping = format!(
         "global: {{scrape_interval: 1s}}\nscrape_configs:\n{}",
         plain_job()
@@ -327,7 +328,7 @@ fn calibrate_summary(program: fn() -> Command, uses_sockets: bool) {
         let net = Net::new();
         net.monitor
             .sysctl("net/ipv4/ping_group_range", "0 2147483647");
-        let (line, files) = start_line(&net);
+        let (line, files) = start_line(&net, links::play);
         let hosts: Vec<_> = links::hosts_of(&format!("group={group}")).collect();
         let mut command = program();
         command.args(["run", "-c", "40", "-i", "1s"]);

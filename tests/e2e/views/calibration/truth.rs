@@ -59,7 +59,7 @@ pub fn rtt(ping: &LoggedPing) -> Option<Bounds> {
     Some([wire, whole].map(|rtt| rtt.as_secs_f64()))
 }
 
-fn union(all: impl Iterator<Item = Bounds>) -> Option<Bounds> {
+pub fn union(all: impl Iterator<Item = Bounds>) -> Option<Bounds> {
     all.reduce(|one, other| [one[0].min(other[0]), one[1].max(other[1])])
 }
 
