@@ -61,6 +61,8 @@ pub struct LoggedPing {
     pub time: Duration,
     /// How long before that the monitor stamped it. It is zero for other programs.
     pub send_delay: Duration,
+    /// The part of the delay before the host's timestamps in the reply; `None`: it has none.
+    pub forward_delay: Option<Duration>,
     /// How long after its arrival the reply left; `None`: it has not.
     pub rtt: Option<Duration>,
     /// How long after its arrival the kernel had delivered the reply. A virtual machine can stall
@@ -144,7 +146,10 @@ impl Log {
             return None;
         };
         let message = signed_ping(bytes, key);
-        let reply = echo_reply(bytes).or_else(|| pong(bytes, message?, key))?;
+        let echo = echo_reply(bytes);
+        if echo.is_none() && (message.is_none() || Datagram::parse(bytes).is_none()) {
+            return None;
+        }
         let round = self.rounds.entry(network).or_default();
         *round += u32::from(last == 1);
         let arrival = Arrival {
@@ -155,15 +160,20 @@ impl Log {
         let stamped = message.map_or(time, |ping| {
             Duration::from_nanos(ping.time + clock_offset())
         });
+        let delay = link(arrival);
+        // The directions differ, so that a reader cannot swap them or halve the round trip.
+        let forward_delay = delay.filter(|_| echo.is_none()).map(|delay| delay / 4);
         self.pings.push(LoggedPing {
             arrival,
             source: Ipv4Addr::from(*bytes[SOURCE..].first_chunk::<4>()?),
             time,
             send_delay: time.saturating_sub(stamped),
+            forward_delay,
             rtt: None,
             delivered_within: Duration::ZERO,
         });
-        let due = time + link(arrival)?;
+        let due = time + delay?;
+        let reply = echo.or_else(|| pong(bytes, message?, time + forward_delay?, key))?;
         let position = self.pings.len() - 1;
         self.waiting.insert(reply.clone(), position);
         Some((due, position, reply))
@@ -208,12 +218,9 @@ fn signed_ping(frame: &[u8], key: &Key) -> Option<Message> {
     (message.kind == Kind::Ping && is_valid).then_some(message)
 }
 
-fn pong(frame: &[u8], ping: Message, key: &Key) -> Option<Vec<u8>> {
-    let pong = Message {
-        kind: Kind::Pong,
-        health: HEALTH,
-        ..ping
-    };
+fn pong(frame: &[u8], ping: Message, host_time: Duration, key: &Key) -> Option<Vec<u8>> {
+    let stamp = host_time.as_nanos() as u64;
+    let pong = ping.pong(HEALTH, 0, stamp, stamp);
     let answer = Datagram::parse(frame)?.answer(pong.encode(key).to_bytes().to_vec());
     Some(answer.frame(&Wrapping::default()))
 }

@@ -22,6 +22,7 @@ use heartprobe_tests::{
     process::{Process, eventually, poll},
     prometheus::{Prometheus, plain_job},
     require_root,
+    seccomp::{Instead, deny},
 };
 use probe_common::siphash::Key;
 use serde_json::Value;
@@ -182,6 +183,20 @@ fn monitor_shows_the_truth_without_ebpf() {
     calibrate_monitor("off", "socket");
 }
 
+/// Returns a program that shows one-way delays even on a machine without NTP, which is right here
+/// because the line has the same clock. In this process alone, glibc's `adjtimex` succeeds without
+/// reaching the kernel's clock, and so never reports `STA_UNSYNC`.
+fn trusting_the_clock() -> Command {
+    let mut program = heartprobe();
+    deny(
+        &mut program,
+        libc::SYS_clock_adjtime,
+        libc::CLOCK_REALTIME,
+        Instead::Fail(0),
+    );
+    program
+}
+
 fn calibrate_monitor(xdp: &str, receiver: &str) {
     let net = Net::new();
     let (line, files) = start_line(&net, links::play);
@@ -190,7 +205,12 @@ fn calibrate_monitor(xdp: &str, receiver: &str) {
         plain_job()
     );
     let prometheus = Prometheus::start_with_config(&net.monitor, &scraping);
-    let daemon = Daemon::run_in(files, &net.monitor, &links::config(xdp));
+    let daemon = Daemon::run_by_in(
+        trusting_the_clock(),
+        files,
+        &net.monitor,
+        &links::config(xdp),
+    );
     let earliest = now() + 8.0;
     assert!(eventually(WITHIN, || !panels::scrapes(&prometheus).is_empty()));
     let minute = Minute((earliest.max(now()) as u64).next_multiple_of(60));
@@ -217,6 +237,7 @@ fn calibrate_monitor(xdp: &str, receiver: &str) {
     let panels = Panels {
         prometheus: &prometheus,
         truth: &truth,
+        one_way: Truth::one_way(&line.log()),
         scrapes: &scrapes,
         minute,
     };

@@ -19,8 +19,9 @@ use super::{
 const STEP: u32 = 40;
 
 /// The parts of a metric's name that make a query one of delay, jitter or loss.
-const MEASURES: [&str; 5] = [
+const MEASURES: [&str; 6] = [
     "_rtt_",
+    "_delay_",
     "_jitter_",
     "scope_loss",
     "missed_total",
@@ -30,6 +31,8 @@ const MEASURES: [&str; 5] = [
 #[derive(Clone, Copy, PartialEq)]
 enum Figure {
     Quantile(f64),
+    /// 0 is the way to the host, and 1 the way back.
+    OneWay(usize),
     Jitter,
     Loss,
     Late,
@@ -44,6 +47,8 @@ impl Figure {
             [percent, "%", ..] => Self::Quantile(percent.parse::<f64>().ok()? / 100.0),
             ["median" | "delay", ..] => Self::Quantile(0.5),
             ["longest", ..] => Self::Quantile(1.0),
+            ["to", "the", "host", ..] => Self::OneWay(0),
+            ["back", ..] => Self::OneWay(1),
             ["jitter", ..] => Self::Jitter,
             ["loss" | "lost" | "missed", ..] => Self::Loss,
             ["late", ..] => Self::Late,
@@ -99,6 +104,7 @@ pub fn scrapes(prometheus: &Prometheus<'_>) -> Vec<Bounds> {
 pub struct Panels<'a> {
     pub prometheus: &'a Prometheus<'a>,
     pub truth: &'a Truth,
+    pub one_way: [Truth; 2],
     /// The dashboards are read at the last of these.
     pub scrapes: &'a [Bounds],
     /// The last full minute at that time.
@@ -161,9 +167,10 @@ impl Panels<'_> {
             comparison.errors.push(format!("{place}: unknown figure"));
             return;
         };
-        // The history and jitter have windows of their own, so a single scrape is read.
+        // The history and jitter have windows of their own, so a single scrape is read. One-way
+        // delays are compared for a single pong.
         let is_history = target["expr"].to_string().contains("heartprobe_scope_");
-        let step = if is_history || figure == Figure::Jitter {
+        let step = if is_history || matches!(figure, Figure::Jitter | Figure::OneWay(_)) {
             1
         } else {
             STEP
@@ -229,6 +236,13 @@ impl Panels<'_> {
                 Figure::Loss => (truth.loss(line, [scrapes[0], now], Misses::All), LOSS),
                 Figure::Late => (truth.late(line, [scrapes[0], now]), LOSS),
                 _ if value.is_none() && truth.is_silent(line, now) => continue,
+                Figure::OneWay(way) => {
+                    let at = [now[0] - 1.0, now[1]];
+                    (
+                        self.one_way[way].quantile(line, &[at], f64::INFINITY, 0.5),
+                        DELAY,
+                    )
+                }
                 _ => (truth.jitter(line, [now[0] - 1.0, now[1]]), JITTER),
             };
             comparison.add(&place, line, value, bounds, tolerance);
@@ -241,7 +255,7 @@ impl Panels<'_> {
     /// A host has no delay, jitter or load at the end of its first outage.
     fn compare_gaps(&self, comparison: &mut Comparison) {
         let file = grafana::file("dashboards/heartprobe/target.json");
-        let titles = ["Round-trip time", "Jitter", "Load"];
+        let titles = ["Round-trip time", "Jitter", "One-way delays", "Load"];
         for panel in list(&file["panels"])
             .filter(|panel| titles.iter().any(|title| panel["title"] == *title))
         {

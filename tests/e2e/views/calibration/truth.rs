@@ -3,7 +3,7 @@
 //! The log cannot tell at which ping exactly a reader's window began, so each figure is a range: its
 //! lowest and its highest value over all windows that are possible.
 
-use std::{collections::BTreeMap, net::Ipv4Addr};
+use std::{collections::BTreeMap, net::Ipv4Addr, time::Duration};
 
 use heartprobe_tests::delay_line::LoggedPing;
 
@@ -135,6 +135,29 @@ impl Truth {
                 .map(|host| of_host(host.address))
                 .collect(),
         )
+    }
+
+    /// Returns the truths of the way to the hosts and of the way back, each as if it were the whole
+    /// round trip.
+    pub fn one_way(log: &[LoggedPing]) -> [Self; 2] {
+        let split = |ping: &LoggedPing| {
+            let forward = ping.forward_delay?;
+            let whole = ping.rtt.filter(|rtt| rtt.as_secs_f64() <= TIMEOUT)?;
+            let there = LoggedPing {
+                rtt: Some(forward),
+                delivered_within: Duration::ZERO,
+                ..*ping
+            };
+            let back = LoggedPing {
+                send_delay: Duration::ZERO,
+                rtt: Some(whole.saturating_sub(forward)),
+                delivered_within: ping.delivered_within.saturating_sub(forward),
+                ..*ping
+            };
+            Some((there, back))
+        };
+        let (there, back): (Vec<_>, Vec<_>) = log.iter().filter_map(split).unzip();
+        [Self::new(&there), Self::new(&back)]
     }
 
     fn hosts(&self, scope: &str) -> Vec<&HostLog> {
