@@ -154,6 +154,18 @@ fn silent_host_has_a_gap() {
 }
 
 #[test]
+fn dead_host_has_no_broken_path() {
+    require_programs!("promtool");
+    // Five minutes each: critical, dead, unknown, and a zombie, which still answers.
+    let input = [
+        of_host("state", 0, "1x29 3x4 4x4 6x4 5x4 1x80"),
+        of_host("path_loss_ratio", 0, "0.5x125"),
+    ];
+    let points = over_points("count", "target", "Broken path", "1m1ms");
+    assert_sums(&input, &[(points, 119.0 - 10.0)]);
+}
+
+#[test]
 fn group_draws_the_same_twenty_hosts_throughout() {
     require_programs!("promtool");
     // Host 0 is the slowest only at first. Hosts from 30 on are empty addresses.
