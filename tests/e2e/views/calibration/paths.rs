@@ -1,7 +1,7 @@
 //! Compares the panels of loss that the delay line cannot reach: the mesh and the broken path.
 
 use heartprobe_tests::{
-    behaviour::answer,
+    behaviour::{Behaviour, answer},
     daemon::{Daemon, folder},
     grafana::{self, list},
     net::Net,
@@ -12,54 +12,84 @@ use heartprobe_tests::{
     sites::{Sites, site, write_key},
 };
 
-use super::WITHIN;
+use super::{LOSS, WITHIN};
 
 const HOST: &str = "198.19.0.1";
 
-/// A path remembers 31 pings, so half of them is 1.6 points from 50 %.
-const MAX_ERROR: f64 = 0.02;
+/// Hosts with one dead path of four. The second one also gets confirming pings.
+const WITH_DEAD_PATH: [&str; 2] = ["198.19.0.2", "198.19.0.3"];
 
-/// Waits until a panel has exactly one line with loss, and that line shows the truth.
-fn until_shown(prometheus: &Prometheus<'_>, dashboard: &str, title: &str, truth: f64) {
+/// It holds about 100 pings. Its edges shift a loss of one in four by at most 0.75 of a ping, which
+/// is less than one point.
+const LOSS_WINDOW: &str = "20s";
+
+/// A path remembers 31 pings, so half of them is 1.6 points from 50 %.
+const MAX_PATH_ERROR: f64 = 0.02;
+
+/// Returns the first query of a panel, for all groups.
+fn query(dashboard: &str, title: &str, step: &str) -> String {
     let file = grafana::file(&format!("dashboards/heartprobe/{dashboard}.json"));
     let panel = list(&file["panels"]).find(|panel| panel["title"] == title);
-    let query = grafana::expression(&panel.unwrap()["targets"][0], "5s")
-        .replace("$group", "web")
-        .replace("$target", HOST);
-    let shown = || prometheus.query(&format!("({query}) > {MAX_ERROR}"));
+    grafana::expression(&panel.unwrap()["targets"][0], step).replace(r#"group="$group", "#, "")
+}
+
+/// Waits until a query has exactly one line with loss, and that line shows the truth.
+fn until_shown(prometheus: &Prometheus<'_>, query: &str, truth: f64, max_error: f64) {
+    let shown = || prometheus.query(&format!("({query}) > {max_error}"));
     let is_true = || match &shown()[..] {
-        [loss] => (loss.parse::<f64>().unwrap() - truth).abs() <= MAX_ERROR,
+        [loss] => (loss.parse::<f64>().unwrap() - truth).abs() <= max_error,
         _ => false,
     };
     assert!(
         eventually(WITHIN, is_true),
-        "{title}: shows {:?}, truth {truth}",
+        "{query}: shows {:?}, truth {truth}",
         shown()
     );
+}
+
+/// Drops every `nth` ping on one path of four.
+fn lose_on_one_path(nth: u32) -> Behaviour {
+    let (mut answer, mut count) = (answer(), 0_u32);
+    Box::new(move |ping| {
+        let is_on_path = ping.from.port() % 4 == 2;
+        count += u32::from(is_on_path);
+        if is_on_path && count.is_multiple_of(nth) {
+            Vec::new()
+        } else {
+            answer(ping)
+        }
+    })
 }
 
 #[test]
 fn broken_path_shows_its_true_loss() {
     require_root!("prometheus");
     let net = Net::new();
-    let host = Host::start(&net.fleet, HOST);
-    let (mut answer, mut is_lost) = (answer(), false);
-    host.now(Box::new(move |ping| {
-        let is_on_path = ping.from.port() % 4 == 2;
-        is_lost ^= is_on_path;
-        if is_on_path && is_lost {
-            Vec::new()
-        } else {
-            answer(ping)
-        }
-    }));
+    let [plain, confirmed] = WITH_DEAD_PATH;
+    let _hosts = [(HOST, 2), (plain, 1), (confirmed, 1)].map(|(address, nth)| {
+        let host = Host::start(&net.fleet, address);
+        host.now(lose_on_one_path(nth));
+        host
+    });
     let config = format!(
         "source_ports: 4\ndefaults: {{interval: 200ms, timeout: 200ms}}\n\
-         groups: [{{name: web, targets: [{HOST}]}}]"
+         groups: [{{name: web, targets: [{HOST}, {plain}]}}, \
+         {{name: fast, targets: [{confirmed}], late_after: 50ms, confirm_interval: 50ms}}]"
     );
     let _daemon = Daemon::run(&net.monitor, &config);
     let prometheus = Prometheus::start(&net.monitor, "");
-    until_shown(&prometheus, "target", "Broken path", 0.5);
+    let path_loss = query("target", "Broken path", "5s").replace("$target", HOST);
+    until_shown(&prometheus, &path_loss, 0.5, MAX_PATH_ERROR);
+
+    // With a full window, a false figure cannot pass the truth by chance.
+    let earlier = format!("heartprobe_target_scheduled_pings_total offset {LOSS_WINDOW}");
+    assert!(eventually(WITHIN, || !prometheus
+        .query(&earlier)
+        .is_empty()));
+    for host in WITH_DEAD_PATH {
+        let loss = query("target", "Loss and late pongs", LOSS_WINDOW).replace("$target", host);
+        until_shown(&prometheus, &loss, 0.25, LOSS.absolute);
+    }
 }
 
 #[test]
@@ -88,6 +118,6 @@ fn mesh_shows_the_true_loss_between_sites() {
     });
     let prometheus = Prometheus::start(&net.monitor, "");
     for title in ["Loss between sites", "Loss", "Paths in trouble"] {
-        until_shown(&prometheus, "mesh", title, 0.2);
+        until_shown(&prometheus, &query("mesh", title, "5s"), 0.2, LOSS.absolute);
     }
 }
