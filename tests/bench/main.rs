@@ -17,6 +17,7 @@ mod reliability;
 mod round_trips;
 mod rtt;
 mod shapes;
+mod start;
 mod table;
 
 use std::{env, fs, path::PathBuf, process::ExitCode, time::Duration};
@@ -56,7 +57,7 @@ const USAGE: &str = "usage: bench [--quick] [--targets N[,N…]] [--only PART[,P
        bench [--targets N] --only shapes [--shapes NAME[,NAME…]]
        bench [--targets N] [--rounds N] --alone    (production without Prometheus, Alertmanager and the browser)
        bench --reliability
-parts: rate, peers, production (which includes labels and routes), labels, routes, shapes, archive, rtt";
+parts: rate, peers, production (which includes labels and routes), labels, routes, shapes, archive, start, rtt";
 
 impl Plan {
     fn from_arguments(mut arguments: impl Iterator<Item = String>) -> Result<Self, String> {
@@ -169,12 +170,13 @@ fn progress(what: &str, targets: u32) {
 type Part = (&'static str, bool, fn(&Plan));
 
 /// The parts that add nothing to the plot, in the order in which they run.
-const PARTS: [Part; 6] = [
+const PARTS: [Part; 7] = [
     ("production", true, production::run),
     ("labels", true, production::labels::run),
     ("routes", false, production::routes::run),
     ("shapes", true, shapes::run),
     ("archive", true, archive::run),
+    ("start", true, start::run),
     ("rtt", false, rtt::run),
 ];
 
