@@ -81,8 +81,8 @@ impl Hosts {
 /// The whole range of a dashboard, which is the same window at every step.
 pub const WHOLE_RANGE: &str = "[$__range] @ end()";
 
-/// Returns the lines that rank highest over the [`WHOLE_RANGE`]. A plain `topk` would choose anew at
-/// each step. Of several monitors, the worst one counts.
+/// Returns the lines that rank highest over the [`WHOLE_RANGE`]. A plain `topk` would choose again
+/// at each step. Of several monitors, the worst one counts.
 pub fn worst(labels: &str, lines: &str, rank: &str) -> String {
     format!("max by ({labels}) ({lines}) and topk({MAX_LINES}, max by ({labels}) ({rank}))")
 }

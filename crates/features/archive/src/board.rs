@@ -83,7 +83,7 @@ impl ArchiveBoard {
         self.status.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Starts anew as this cluster; `None`: without an archive.
+    /// Starts over as this cluster; `None`: without an archive.
     pub fn reset(&self, cluster: Option<&str>) {
         *self.status() = cluster.map(|cluster| Status {
             cluster: cluster.to_owned(),

@@ -1,6 +1,6 @@
 //! When each parent last answered again after a silence.
 //!
-//! The age of a parent's verdict does not tell that. It also starts anew when the monitor starts,
+//! The age of a parent's verdict does not tell that. It is also reset when the monitor starts,
 //! and whenever a busy switch answers late, which would hold commands back for good.
 
 use std::{collections::HashMap, sync::Arc};
