@@ -189,7 +189,7 @@ pub struct Transmitter {
     frames: u32,
     /// Reserves its CPU.
     hold: Arc<()>,
-    _links: Arc<[ProgramLink; 2]>,
+    _links: Arc<[ProgramLink]>,
 }
 
 impl Transmitter {

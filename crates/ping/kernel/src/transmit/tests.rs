@@ -79,6 +79,20 @@ impl PingSender {
         self.kernel.set_classes(&[class]).unwrap();
     }
 
+    /// Returns a bound transmitter for [`run_as_live`], and detaches the tracepoints.
+    ///
+    /// Such a run redirects nothing, so unlike a live frame, its ping is still pending afterwards.
+    /// The tracepoints would take another test's failed redirect on this CPU for that ping's.
+    fn untraced_transmitter(&mut self) -> Transmitter {
+        let traced = self.kernel.transmitter(Some(CPU)).unwrap();
+        traced.bind().unwrap();
+        self.kernel.programs = None;
+        Transmitter {
+            _links: Arc::default(),
+            ..traced
+        }
+    }
+
     /// Points a row to a target behind a hop.
     fn assign(&self, target: u32, address: SocketAddr, hop: u32) {
         let row = &self.table.rows()[target as usize];
@@ -109,8 +123,7 @@ fn ping_combines_row_hop_and_settings() {
 
 fn pings_are_right(mut monitor: PingSender, probe: ProbeKind) {
     monitor.ping_by(probe);
-    let transmitter = monitor.kernel.transmitter(Some(CPU)).unwrap();
-    transmitter.bind().unwrap();
+    let transmitter = monitor.untraced_transmitter();
     for ((target, version), (source, host)) in (0..).zip([4, 6]).zip(ends()) {
         for (vlan, number) in [(0, 1), (7, 2)] {
             // Longer or shorter than the ping, or just as long: whatever frame the kernel has.
@@ -172,8 +185,7 @@ fn pings_are_right(mut monitor: PingSender, probe: ProbeKind) {
 #[ignore = "needs root"]
 fn pings_use_each_port_in_turn_and_other_ports_in_the_next_round() {
     let mut monitor = PingSender::new(1);
-    let transmitter = monitor.kernel.transmitter(Some(CPU)).unwrap();
-    transmitter.bind().unwrap();
+    let transmitter = monitor.untraced_transmitter();
     let [(source, host), _] = ends();
     let way = hop(source.ip(), INTERFACE, 0);
     monitor.hops.set(HopIndex(1), &way).unwrap();
@@ -203,8 +215,7 @@ fn pings_use_each_port_in_turn_and_other_ports_in_the_next_round() {
 #[ignore = "needs root"]
 fn unsupported_target_is_skipped() {
     let mut monitor = PingSender::new(2);
-    let transmitter = monitor.kernel.transmitter(Some(CPU)).unwrap();
-    transmitter.bind().unwrap();
+    let transmitter = monitor.untraced_transmitter();
     let [(v4, host), (v6, _)] = ends();
     for (number, way) in [
         (1, hop(v4.ip(), INTERFACE, 0)),
