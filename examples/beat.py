@@ -84,13 +84,19 @@ def beat(host, service, sequence, epoch, flags):
 
 
 def arguments():
-    parser = argparse.ArgumentParser(description="Send one beat of a service to a heartprobe monitor.")
-    parser.add_argument("--to", required=True, metavar="HOST", help=f"with :PORT if it is not {PORT}")
+    parser = argparse.ArgumentParser(
+        description="Send one beat of a service to a heartprobe monitor."
+    )
+    parser.add_argument(
+        "--to", required=True, metavar="HOST", help=f"with :PORT if it is not {PORT}"
+    )
     parser.add_argument("--service", required=True, metavar="NAME")
     parser.add_argument("--host", default=socket.gethostname(), metavar="NAME")
     parser.add_argument("--key", metavar="FILE", help="32 hex digits; without it, the key of zeros")
     parser.add_argument("--ack", action="store_true", help="wait for an ack, and try three times")
-    parser.add_argument("--failed", action="store_true", help="report that the service has failed; with --ack")
+    parser.add_argument(
+        "--failed", action="store_true", help="report that the service has failed; with --ack"
+    )
     parser.add_argument("--ack-timeout", type=float, default=1.0, metavar="SECONDS")
     return parser.parse_args()
 

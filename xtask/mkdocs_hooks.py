@@ -5,26 +5,30 @@ import os
 import re
 from pathlib import Path
 
+from mkdocs.config.defaults import MkDocsConfig
+from mkdocs.structure.files import Files
+from mkdocs.structure.pages import Page
+
 log = logging.getLogger("mkdocs.hooks")
 
 UPWARD_LINK = re.compile(r"\[([^\[\]]+)\]\((\.\./[^)#]*)[^)]*\)")
 
 
-def slugify(heading, separator):
+def slugify(heading: str, separator: str) -> str:
     """Returns the anchor that GitHub gives a heading. MkDocs would merge repeated hyphens."""
     return re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", separator)
 
 
-def on_config(config):
+def on_config(config: MkDocsConfig) -> None:
     config.mdx_configs.setdefault("toc", {})["slugify"] = slugify
 
 
-def on_page_markdown(markdown, page, config, files):
+def on_page_markdown(markdown: str, page: Page, config: MkDocsConfig, files: Files) -> str:
     """Replaces each link to a file outside the manual with its path, since the site lacks it."""
     manual = Path(config.docs_dir)
 
-    def replace(link):
-        target = Path(os.path.normpath(Path(page.file.abs_src_path).parent / link[2]))
+    def replace(link: re.Match[str]) -> str:
+        target = Path(os.path.normpath((manual / page.file.src_uri).parent / link[2]))
         if target.is_relative_to(manual):
             return link[0]
         if not target.exists():

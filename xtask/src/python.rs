@@ -26,6 +26,21 @@ pub const MKDOCS: PythonTool = PythonTool {
     others: &[],
 };
 
+/// The linter and formatter of Python.
+pub const RUFF: PythonTool = PythonTool {
+    name: "ruff",
+    version: "0.17.8",
+    others: &[],
+};
+
+/// The type checker of Python.
+pub const MYPY: PythonTool = PythonTool {
+    name: "mypy",
+    version: "2.5.0",
+    // The manual's hooks import its types.
+    others: &["mkdocs==1.6.1"],
+};
+
 /// A program from PyPI.
 #[derive(PartialEq)]
 pub struct PythonTool {

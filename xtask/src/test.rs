@@ -251,6 +251,8 @@ fn lint_workspace(run: &mut TestRun<'_>) {
 fn lint_with_tools(run: &mut TestRun<'_>) {
     run.step("dashboards", TestRun::dashboards);
     run.step("manual", TestRun::manual);
+    run.step("Ruff", TestRun::ruff);
+    run.step("types of Python", TestRun::python_types);
     run.step("ESLint", TestRun::eslint);
     run.step("types of JavaScript", TestRun::javascript_types);
     run.step("fresh eBPF object", TestRun::fresh_object);

@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use super::steps::{StepResult, TestRun};
 use crate::{
     dashboards, digest, ebpf, npm, process,
-    python::MKDOCS,
+    python::{MKDOCS, MYPY, PythonTool, RUFF},
     setup::{self, CARGO_DENY},
 };
 
@@ -41,15 +41,30 @@ impl TestRun<'_> {
 
     /// Builds the manual's site, which fails on a broken link.
     pub fn manual(&mut self) -> Result<StepResult> {
+        self.python_tool(&MKDOCS, &["build"])
+    }
+
+    pub fn ruff(&mut self) -> Result<StepResult> {
+        self.python_tool(&RUFF, &["check", "format --check"])
+    }
+
+    pub fn python_types(&mut self) -> Result<StepResult> {
+        self.python_tool(&MYPY, &["--strict --cache-dir target/mypy xtask"])
+    }
+
+    /// Installs a tool if it is missing, and runs it once for each line of arguments.
+    fn python_tool(&self, tool: &PythonTool, lines: &[&str]) -> Result<StepResult> {
         let programs = setup::programs(self.root);
-        if !MKDOCS.is_installed(&programs) {
+        if !tool.is_installed(&programs) {
             if process::which("pip3").is_none() {
                 return self.cannot("no pip");
             }
-            MKDOCS.install(self.root, &programs)?;
+            tool.install(self.root, &programs)?;
         }
-        let mut mkdocs = Command::new(programs.join(MKDOCS.name));
-        process::run(mkdocs.current_dir(self.root).arg("build"))?;
+        for line in lines {
+            let mut command = Command::new(programs.join(tool.name));
+            process::run(command.current_dir(self.root).args(line.split(' ')))?;
+        }
         Ok(StepResult::Done)
     }
 
