@@ -12,13 +12,14 @@ pub fn draw(monitor: &Namespace, folder: &Path) {
     let browser = Browser::start(monitor);
     browser.emulate(1366, "light");
     browser.open(&format!("http://{}/?by=rack", Daemon::web()));
+    browser.until("document.querySelectorAll('.sites .median').length === 3");
     let has_outage = || {
         (browser.run("return document.body.innerText.includes('81 of 81 hosts down since')")
             == true)
             .then_some(())
     };
     poll(WITHIN, has_outage).expect("a rack of the demo is down once in each cycle");
-    browser.draw(&folder.join("page.png"));
+    browser.draw_down_to("#map", &folder.join("page.png"));
     // Long enough for its pings to tell the story.
     let dead = "return fetch('api/v1/targets?state=dead').then((answer) => answer.json())
         .then(({ targets }) => targets.filter(({ missed }) => missed > 9).map(({ group, target }) => `${group}/${target}`)[0])";

@@ -155,6 +155,18 @@ impl<'net> Browser<'net> {
         self.save_picture("/screenshot", file);
     }
 
+    /// Draws the page from its top to the end of an element, even if the window is shorter.
+    pub fn draw_down_to(&self, selector: &str, file: &Path) {
+        let clip = self.run(&format!(
+            "const {{ bottom }} = document.querySelector({}).getBoundingClientRect();
+            return {{ x: 0, y: 0, width: innerWidth, height: Math.ceil(bottom) + 8, scale: 1 }}",
+            json!(selector)
+        ));
+        let parameters = json!({"clip": clip, "captureBeyondViewport": true});
+        let picture = self.control("Page.captureScreenshot", &parameters);
+        write_picture(&picture["data"], file);
+    }
+
     /// Draws only the element that this CSS selector finds.
     pub fn draw_element(&self, selector: &str, file: &Path) {
         self.save_picture(&self.element(selector, "screenshot"), file);
@@ -162,9 +174,7 @@ impl<'net> Browser<'net> {
 
     fn save_picture(&self, path: &str, file: &Path) {
         let picture = self.ask("GET", &format!("{}{path}", self.session), &json!({}));
-        let picture = BASE64_STANDARD.decode(text(&picture.expect("a picture")));
-        let written = fs::write(file, picture.expect("it is written in base64"));
-        written.unwrap_or_else(|error| panic!("{}: {error}", file.display()));
+        write_picture(&picture.expect("a picture"), file);
     }
 
     /// Types into the element that this CSS selector finds.
@@ -194,9 +204,9 @@ impl<'net> Browser<'net> {
     }
 
     /// Sends a command of the Chrome DevTools Protocol.
-    fn control(&self, command: &str, parameters: &Value) {
+    fn control(&self, command: &str, parameters: &Value) -> Value {
         let wanted = json!({"cmd": command, "params": parameters});
-        self.command("/goog/cdp/execute", &wanted);
+        self.command("/goog/cdp/execute", &wanted)
     }
 
     fn command(&self, path: &str, body: &Value) -> Value {
@@ -253,4 +263,10 @@ impl Drop for Browser<'_> {
 
 fn text(value: &Value) -> String {
     value.as_str().unwrap_or_default().to_owned()
+}
+
+fn write_picture(base64: &Value, file: &Path) {
+    let picture = BASE64_STANDARD.decode(text(base64));
+    let written = fs::write(file, picture.expect("it is written in base64"));
+    written.unwrap_or_else(|error| panic!("{}: {error}", file.display()));
 }
