@@ -49,6 +49,7 @@ enum XtaskCommand {
         /// --only PART[,PART...]: these parts (--only alone lists them); --plot FILE.svg: draw the rates;
         /// --against COMMIT or PROGRAM: compare with that build instead (with --quick in five minutes), and with
         /// --emulated in an emulator that counts instructions;
+        /// --alone: the part production without Prometheus and the browser;
         /// --reliability: count false alarms under faults instead, beside similar tools (twelve minutes)
         #[arg(
             trailing_var_arg = true,

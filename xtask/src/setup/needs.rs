@@ -46,6 +46,7 @@ pub const BENCH: Needs = &[
     BASICS,
     PEERS,
     &[
+        Need::Package("ping", "iputils-ping"),
         Need::Package("masscan", "masscan"),
         Need::Package("zmap", "zmap"),
         Need::Service(Service::new(
