@@ -208,7 +208,7 @@ pub struct PingState {
     pub state: State,
     /// Missed in a row, ignoring unsent pings.
     pub missed: u32,
-    /// Good in a row.
+    /// Good in a row, up to `up_after`. So a healthy target's state stays the same, and costs no write.
     good: u8,
     /// Late or loaded in a row, ignoring missed pings. While the target is dead: answered in a row, in time or late.
     late: u8,
@@ -235,7 +235,7 @@ impl PingState {
         };
         let next = match outcome {
             Outcome::Good => Self {
-                good: good.saturating_add(1),
+                good: good.saturating_add(1).min(policy.up_after),
                 late: if state == State::Dead {
                     late.saturating_add(1)
                 } else {
