@@ -21,6 +21,7 @@ use super::{
     Prober,
     rotation::{self, PORT_REST},
     send::PingReason,
+    target_set::TargetSet,
 };
 
 /// After this many missed trials, the old port rests before each further one.
@@ -34,7 +35,11 @@ const MAX_DETOURS: usize = 100_000;
 
 /// The targets that have left their port.
 #[derive(Debug, Default)]
-pub(super) struct Detours(HashMap<TargetIndex, Detour>);
+pub(super) struct Detours {
+    all: HashMap<TargetIndex, Detour>,
+    /// The keys of `all`, which spare all other pings the lookup.
+    targets: TargetSet,
+}
 
 #[derive(Debug, Default)]
 struct Detour {
@@ -49,8 +54,33 @@ struct Detour {
 }
 
 impl Detours {
+    fn get_mut(&mut self, target: TargetIndex) -> Option<&mut Detour> {
+        self.targets
+            .contains(target)
+            .then(|| self.all.get_mut(&target))?
+    }
+
+    fn take(&mut self, target: TargetIndex) -> Option<Detour> {
+        self.targets.contains(target).then(|| {
+            self.targets.remove(target);
+            self.all.remove(&target)
+        })?
+    }
+
+    fn insert(&mut self, target: TargetIndex, detour: Detour) {
+        if self.all.len() < MAX_DETOURS {
+            self.targets.insert(target);
+            self.all.insert(target, detour);
+        }
+    }
+
+    /// Frees the room that an outage has left.
+    pub(super) fn shrink(&mut self) {
+        self.all.shrink_to(2 * self.all.len());
+    }
+
     pub(super) fn note_miss(&mut self, flight: PingInFlight) {
-        if let Some(detour) = self.0.get_mut(&flight.target) {
+        if let Some(detour) = self.get_mut(flight.target) {
             detour.is_last_miss_a_trial = detour.trial == flight.seq;
         }
     }
@@ -60,12 +90,12 @@ impl Detours {
     pub(super) fn lost(&self, target: TargetIndex, missed: u32, history: LossHistory) -> u32 {
         let is_excused = missed == 1
             && history.pings().count_ones() <= MAX_STRAY_LOSSES
-            && (self.0.get(&target)).is_some_and(|detour| detour.is_last_miss_a_trial);
+            && (self.all.get(&target)).is_some_and(|detour| detour.is_last_miss_a_trial);
         missed - u32::from(is_excused)
     }
 
     pub(super) fn forget(&mut self, target: TargetIndex) {
-        self.0.remove(&target);
+        self.take(target);
     }
 }
 
@@ -83,8 +113,8 @@ impl Prober {
     pub(super) fn rotate(&mut self, target: TargetIndex, missed: u32, now: Moment) {
         let row = &self.observed.table.rows()[target];
         let class = &self.fleet.classes[row.class().get()];
-        let detours = &mut self.follow_ups.detours.0;
-        let mut detour = detours.remove(&target).unwrap_or(Detour {
+        let detours = &mut self.follow_ups.detours;
+        let mut detour = detours.take(target).unwrap_or(Detour {
             home: row.round(),
             refuge: row.round(),
             ..Detour::default()
@@ -104,7 +134,7 @@ impl Prober {
             && class.retries
             && !class.probe.is_connection()
             && missed < class.policy.dead_after;
-        if may_return && detour.refuge != detour.home && detours.len() < MAX_DETOURS {
+        if may_return && detour.refuge != detour.home {
             detours.insert(target, detour);
         }
     }
@@ -116,14 +146,14 @@ impl Prober {
         reason: PingReason,
         clock: &dyn Clock,
     ) {
-        if self.follow_ups.detours.0.is_empty() {
+        if self.follow_ups.detours.all.is_empty() {
             return;
         }
         let now = clock.monotonic();
         let may_try = reason == PingReason::Schedule && !self.follow_ups.retries.are_scarce(now);
-        let (detours, rows) = (&mut self.follow_ups.detours.0, self.observed.table.rows());
+        let (detours, rows) = (&mut self.follow_ups.detours, self.observed.table.rows());
         for &target in targets {
-            let Some(detour) = detours.get_mut(&target) else {
+            let Some(detour) = detours.get_mut(target) else {
                 continue;
             };
             let row = &rows[target];
@@ -131,7 +161,7 @@ impl Prober {
                 detour.trial = 0;
             } else if row.answer(detour.trial) != PingAnswer::None {
                 row.set_round(detour.home);
-                detours.remove(&target);
+                detours.forget(target);
                 continue;
             }
             if may_try && detour.next_trial <= now && row.pong().0 == row.sent() {

@@ -30,6 +30,7 @@ mod send;
 mod services;
 mod sessions;
 mod share;
+mod target_set;
 mod warnings;
 mod witnesses;
 

@@ -64,6 +64,7 @@ impl Prober {
         };
         self.pings.flights.shrink();
         self.follow_ups.confirmations.shrink();
+        self.follow_ups.detours.shrink();
         let prober = self.share.prober;
         self.metrics.set_interval_ratio(prober, ratio);
         if self.pace.is_behind() && self.pace.log_limit.count((), now).is_some() {

@@ -6,6 +6,8 @@
 use heartprobe_fleet::Fleet;
 use probe_common::index::TargetIndex;
 
+use super::target_set::TargetSet;
+
 /// Targets with consecutive numbers have the same prober: their rows and states share cache lines.
 const BLOCK: u32 = 64;
 
@@ -30,9 +32,9 @@ impl ProberShare {
     }
 }
 
-/// The targets with services: one bit for each target.
+/// The targets with services.
 #[derive(Debug, Default)]
-pub(super) struct BeatTargets(Vec<u64>);
+pub(super) struct BeatTargets(TargetSet);
 
 impl BeatTargets {
     /// Finds the targets with services in a fleet. The set stays empty if there is only one prober.
@@ -40,16 +42,15 @@ impl BeatTargets {
         if share.of == 1 {
             return Self::default();
         }
-        let mut bits = vec![0; fleet.targets.len().div_ceil(64)];
+        let mut targets = TargetSet::default();
         for (_, service) in fleet.services() {
-            bits[service.target.get() / 64] |= 1 << (service.target.0 % 64);
+            targets.insert(service.target);
         }
-        Self(bits)
+        Self(targets)
     }
 
     pub(super) fn has(&self, target: TargetIndex) -> bool {
-        let bits = self.0.get(target.get() / 64);
-        bits.is_some_and(|bits| bits >> (target.0 % 64) & 1 != 0)
+        self.0.contains(target)
     }
 }
 

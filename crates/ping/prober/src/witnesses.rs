@@ -29,7 +29,7 @@ use probe_common::{
     witness::WitnessRequest,
 };
 
-use super::{Prober, Report};
+use super::{Prober, Report, target_set::TargetSet};
 
 /// How many candidates are considered per round. In a large fleet, choosing must not take longer than a ping.
 const CANDIDATES: usize = 32;
@@ -59,8 +59,8 @@ const KEPT: usize = 64;
 #[derive(Debug, Default)]
 pub(super) struct Witnesses {
     missed: HashMap<TargetIndex, WitnessReports>,
-    /// A bit for at least each target in `missed`, which spares all other pongs the lookup.
-    may_be_missed: Vec<u64>,
+    /// At least the targets in `missed`, which spares all other pongs the lookup.
+    may_be_missed: TargetSet,
     /// Targets that others are to be asked about.
     due: Vec<TargetIndex>,
     /// The number of the first of the requests.
@@ -89,20 +89,16 @@ impl Witnesses {
     }
 
     fn reports_on(&mut self, target: TargetIndex) -> &mut WitnessReports {
-        let (bits, word) = (&mut self.may_be_missed, target.get() / 64);
-        bits.resize(bits.len().max(word + 1), 0);
-        bits[word] |= 1 << (target.0 % 64);
+        self.may_be_missed.insert(target);
         self.missed.entry(target).or_default()
     }
 
     /// Notes at `now` that a target answered ping `seq`.
     pub(super) fn answer(&mut self, target: TargetIndex, seq: u32, now: Moment) {
-        let bit = 1 << (target.0 % 64);
-        if let Some(bits) = self.may_be_missed.get_mut(target.get() / 64)
-            && *bits & bit != 0
+        if self.may_be_missed.contains(target)
             && (self.missed.get_mut(&target)).is_none_or(|known| known.answer(seq, now))
         {
-            *bits &= !bit;
+            self.may_be_missed.remove(target);
             self.missed.remove(&target);
             if self.missed.is_empty() {
                 self.missed.shrink_to(KEPT);

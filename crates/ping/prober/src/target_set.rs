@@ -1,0 +1,31 @@
+//! A set of targets that is cheap enough to consult for every ping.
+
+use probe_common::index::TargetIndex;
+
+/// One bit for each target, up to the highest one that was inserted.
+#[derive(Debug, Default)]
+pub(super) struct TargetSet(Vec<u64>);
+
+impl TargetSet {
+    pub(super) fn insert(&mut self, target: TargetIndex) {
+        let (word, bit) = position(target);
+        self.0.resize(self.0.len().max(word + 1), 0);
+        self.0[word] |= bit;
+    }
+
+    pub(super) fn remove(&mut self, target: TargetIndex) {
+        let (word, bit) = position(target);
+        if let Some(bits) = self.0.get_mut(word) {
+            *bits &= !bit;
+        }
+    }
+
+    pub(super) fn contains(&self, target: TargetIndex) -> bool {
+        let (word, bit) = position(target);
+        self.0.get(word).is_some_and(|bits| bits & bit != 0)
+    }
+}
+
+fn position(target: TargetIndex) -> (usize, u64) {
+    (target.get() / 64, 1 << (target.0 % 64))
+}
