@@ -43,8 +43,11 @@ impl Prober {
             }
             prefetch(&observed, ended.iter().map(|flight| flight.target));
             for flight in &ended {
-                // With several probers, each target's place in the schedule is another cache miss.
+                // Further cache misses: the schedule of several probers, and a silent host's check.
                 black_box(self.has_target(flight.target));
+                if rows[flight.target].pong().0 < flight.seq {
+                    black_box(observed.table.hosts()[flight.target].has_matched());
+                }
             }
             for flight in ended.drain(..) {
                 self.end(flight, &rows[flight.target], false, now);

@@ -143,7 +143,10 @@ impl Prober {
         }
         let class = &self.fleet.classes[self.observed.table.rows()[target].class().get()];
         let sightings = self.observed.sightings.load();
-        if class.witnesses > 0 {
+        // A queued target costs the prober another turn at once.
+        let before = self.observed.target_states.get(target);
+        let is_due = before.state != State::Dead || before.missed % DEAD == DEAD - 1;
+        if class.witnesses > 0 && is_due {
             self.follow_ups.witnesses.ask_about(target);
         }
         if let Some(testimony) = self.follow_ups.witnesses.missed.get_mut(&target) {
