@@ -151,8 +151,8 @@ impl AfXdpEngine {
         }
         // A second loop, because the atomic change that opens a ping would wait for the stores of the frame before it.
         result = result.and_then(|()| {
-            for (frame, ping) in frames {
-                socket.queue(|to| frame.write(to, ping, at.0));
+            for (frame, ping) in &frames {
+                socket.queue(|to| frame.write(to, *ping, at.0));
             }
             self.flush(&mut socket)
         });
