@@ -1,13 +1,14 @@
 //! The targets that a file lists, before it is known how they are probed.
 
 use std::{
-    borrow::Cow, cell::LazyCell, hash::BuildHasher as _, iter, ops::RangeInclusive, path::PathBuf,
-    sync::Arc, time::Duration,
+    borrow::Cow, cell::LazyCell, hash::BuildHasher as _, iter, net::Ipv4Addr, ops::RangeInclusive,
+    path::PathBuf, sync::Arc, time::Duration,
 };
 
 use foldhash::{HashMap, HashMapExt as _, fast::FixedState};
 use heartprobe_fleet::LabelSet;
 use heartprobe_yaml::problem::Place;
+use serde::{Deserialize, Serialize};
 
 /// The maximum size of a list. It allows 512 bytes for each of the maximum number of targets.
 pub(super) const MOST_BYTES: u64 = 512 << 20;
@@ -63,12 +64,7 @@ impl Listing {
             Some((last, length)) if is_same_set(last, labels) => *length += 1,
             _ => self.runs.push((labels.clone(), 1)),
         }
-        let texts = (
-            &*target.text,
-            target.name.as_deref(),
-            target.virtual_host.as_deref(),
-        );
-        let packed = (texts, target.place.line, target.place.column);
+        let packed = (Texts::of(target), target.place.line, target.place.column);
         self.packed = postcard::to_extend(&packed, std::mem::take(&mut self.packed))
             .expect("a vector takes any text and number");
     }
@@ -154,17 +150,38 @@ fn is_same_set(one: &LabelSet, other: &LabelSet) -> bool {
 /// A target with its own labels.
 pub(super) type Entry<'a> = (ListedTarget<'a>, &'a LabelSet);
 
-/// The address, the name and the virtual host of a target. postcard encodes strings like bytes,
-/// and reading them as bytes spares a comparison the UTF-8 validation.
-type Texts<'a> = (&'a [u8], Option<&'a [u8]>, Option<&'a [u8]>);
+/// What a list says of a target.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+enum Texts<'a> {
+    /// The usual entry of a large list, in a third of the space.
+    Ipv4([u8; 4]),
+    /// The address, the name and the virtual host. Bytes spare a comparison the UTF-8 validation.
+    Other(&'a [u8], Option<&'a [u8]>, Option<&'a [u8]>),
+}
+
+impl<'a> Texts<'a> {
+    fn of(target: &'a ListedTarget<'_>) -> Self {
+        let [name, virtual_host] =
+            [&target.name, &target.virtual_host].map(|text| text.as_deref().map(str::as_bytes));
+        // The parser accepts only the spelling that `unpack` writes.
+        match (target.text.parse::<Ipv4Addr>(), name, virtual_host) {
+            (Ok(address), None, None) => Self::Ipv4(address.octets()),
+            _ => Self::Other(target.text.as_bytes(), name, virtual_host),
+        }
+    }
+}
 
 /// A target with its line and column, as postcard stores it.
 type PackedTarget<'a> = (Texts<'a>, u32, u32);
 
 fn unpack<'a>((target, labels): (PackedTarget<'a>, &'a LabelSet)) -> Entry<'a> {
-    let ((text, name, virtual_host), line, column) = target;
+    let (texts, line, column) = target;
+    let (text, name, virtual_host) = match texts {
+        Texts::Ipv4(octets) => (Ipv4Addr::from(octets).to_string().into(), None, None),
+        Texts::Other(text, name, host) => (String::from_utf8_lossy(text), name, host),
+    };
     let target = ListedTarget {
-        text: String::from_utf8_lossy(text),
+        text,
         place: Place { line, column },
         name: name.map(String::from_utf8_lossy),
         virtual_host: virtual_host.map(String::from_utf8_lossy),
