@@ -27,21 +27,6 @@ pub(super) struct DeferredResults {
 }
 
 impl Prober {
-    /// Gives each path its turn of scheduled pings. Otherwise a retry would take the turn of the
-    /// path after a lossy one, and the lossy path would count too often.
-    ///
-    /// A silent target just continues its cycle, so that it tries all paths before its verdict.
-    pub(super) fn choose_paths(&self, targets: &[TargetIndex]) {
-        let rows = self.observed.table.rows();
-        for &target in targets {
-            let (row, path) = (&rows[target], self.observed.paths.next_turn(target));
-            let seq = row.sent().wrapping_add(1);
-            if row.pong().0 == row.sent() && self.ports.path_in(row.round(), seq) != path {
-                row.set_round(self.ports.steer(row.round(), seq, path));
-            }
-        }
-    }
-
     /// Records the result of a ping, if the ping was scheduled.
     #[inline]
     pub(super) fn record_result(&self, flight: PingInFlight, result: PingResult) {

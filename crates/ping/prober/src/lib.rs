@@ -21,6 +21,7 @@ mod on_link;
 mod opinion;
 mod pace;
 mod parents;
+mod paths;
 mod pauses;
 mod retries;
 mod rivals;

@@ -101,9 +101,7 @@ impl Prober {
             self.admit_follow_ups(&mut unreached, clock);
         }
         self.choose_ports(&unreached, reason, clock);
-        if reason == PingReason::Schedule && self.ports.paths > 1 {
-            self.choose_paths(&unreached);
-        }
+        self.choose_paths(&unreached, reason);
         let rows = self.observed.table.rows();
         for &target in &unreached {
             self.observed.target_states.save_rtt(target, &rows[target]);

@@ -12,7 +12,7 @@ use super::{marks::Marks, zeroed::Zeroed};
 pub struct Paths {
     per_target: usize,
     histories: Zeroed<AtomicU32>,
-    /// The path whose turn it was at each target's last scheduled ping.
+    /// The path of each target's last scheduled ping.
     turns: Zeroed<AtomicU8>,
     /// The targets with a lost ping in any history.
     with_loss: Marks,
@@ -40,10 +40,16 @@ impl Paths {
         }
     }
 
+    /// Returns the path of a target's last scheduled ping. Only for several paths.
+    #[inline]
+    pub fn turn(&self, target: TargetIndex) -> u8 {
+        self.turns[target].load(Relaxed)
+    }
+
     /// Returns the path for a target's next scheduled ping. Only for the prober, and several paths.
     #[inline]
     pub fn next_turn(&self, target: TargetIndex) -> u8 {
-        let path = (self.turns[target].load(Relaxed) + 1) % self.per_target as u8;
+        let path = (self.turn(target) + 1) % self.per_target as u8;
         self.turns[target].store(path, Relaxed);
         path
     }

@@ -1,7 +1,12 @@
-//! A network with limits, which answers at once: a policer, a stateful firewall, and the kernel's
+//! A network with limits: a policer, a stateful firewall, and the kernel's
 //! neighbour table.
 
-use std::{collections::HashMap, net::IpAddr, rc::Rc, sync::Arc};
+use std::{
+    collections::{HashMap, VecDeque},
+    net::IpAddr,
+    rc::Rc,
+    sync::Arc,
+};
 
 use heartprobe_fleet::{Class, Fleet, Name, Target, UnknownServices, difference, mix};
 use heartprobe_metrics::MonitorMetrics;
@@ -45,6 +50,10 @@ pub struct Network {
     ports: Ports,
     /// The round-trip time (ns) to record for a ping that leaves in this second; `None` loses it.
     pub rtt: fn(u64) -> Option<u32>,
+    /// How long replies are under way, ns.
+    pub delay: u64,
+    /// Each with its arrival, sequence number and round-trip time.
+    replies: VecDeque<(Moment, TargetIndex, u32, u32)>,
     /// Pings per second.
     pub policer: Option<f64>,
     tokens: f64,
@@ -89,6 +98,12 @@ impl Network {
         is_alive && mix(mix(now) ^ u64::from(host)) % 100 >= loss_percent
     }
 
+    fn deliver(&mut self, now: Moment) {
+        while let Some((_, target, seq, rtt)) = self.replies.pop_front_if(|reply| reply.0 <= now) {
+            self.observed.table.rows()[target].record(seq, rtt, false, HEALTH_UNKNOWN, 0);
+        }
+    }
+
     /// Lets the kernel learn a host's Ethernet address.
     pub fn learn(&self, host: u32) {
         let mut neighbours = self.observed.neighbours.lock();
@@ -111,7 +126,8 @@ impl Engine for Network {
             if self.answers(target.0, self.ports.index(row.round(), seq), at.0)
                 && let Some(rtt) = (self.rtt)(at.0 / SECOND)
             {
-                row.record(seq, rtt, false, HEALTH_UNKNOWN, 0);
+                self.replies.push_back((at + self.delay, target, seq, rtt));
+                self.deliver(at);
             }
             departures.push(Departure {
                 target,
@@ -130,6 +146,7 @@ impl Engine for Network {
         _: &mut BeatHandler<'_>,
     ) -> Result<EngineProgress, EngineError> {
         let now = Moment(self.clock.now());
+        self.deliver(now);
         Ok(EngineProgress {
             pongs_until: now,
             beats_until: now,
@@ -184,6 +201,8 @@ impl Site {
             port_loss_percent: |_, _| 0,
             ports,
             rtt: |_| Some(1_000),
+            delay: 0,
+            replies: VecDeque::new(),
             policer: None,
             tokens: 0.0,
             refilled: 0,

@@ -99,15 +99,27 @@ fn each_dead_path_of_four_is_a_quarter_of_loss() {
         (|_, port| 100 * u64::from(port % 4 < 2), 0.5),
     ];
     // A lone host gets all its retries, and a fleet has to share them.
-    for (hosts, seconds) in [(1, 5), (1, 1), (HOSTS, 5), (HOSTS, 1)] {
+    for (hosts, seconds, timeout, delay) in [
+        (1, 5, 1_000, 0),
+        (1, 5, 1_000, 230),
+        (1, 1, 1_000, 46),
+        (1, 1, 900, 137),
+        (HOSTS, 5, 1_000, 46),
+        (HOSTS, 1, 1_000, 0),
+    ] {
         for (fault, truth) in faults {
-            let mut site = Site::with_paths(hosts, every(Duration::from_secs(seconds)), 4);
+            let class = Class {
+                timeout: Duration::from_millis(timeout),
+                ..every(Duration::from_secs(seconds))
+            };
+            let mut site = Site::with_paths(hosts, class, 4);
+            site.network.delay = delay * 1_000_000;
             site.network.port_loss_percent = fault;
             assert_eq!(site.run(400 * seconds).false_deaths, 0);
             for loss in site.losses() {
                 assert!(
                     (loss - truth).abs() < 0.01,
-                    "{hosts} hosts, {seconds} s: {loss} for {truth}"
+                    "{hosts} hosts, {seconds} s, {delay} ms: {loss} for {truth}"
                 );
             }
             let paths = site.network.observed.paths.losses(TargetIndex(0));
@@ -115,5 +127,28 @@ fn each_dead_path_of_four_is_a_quarter_of_loss() {
                 assert_eq!(loss, Some(fault(0, port) as f64 / 100.0));
             }
         }
+    }
+}
+
+#[test]
+fn silent_host_is_tried_on_as_many_paths_as_it_gets_pings() {
+    for (interval, confirm, delay) in [
+        (5_000, 200, 0),
+        (5_000, 50, 137),
+        (400, 300, 0),
+        (400, 50, 90),
+    ] {
+        let class = Class {
+            retries: false,
+            confirm_interval: Some(Duration::from_millis(confirm)),
+            ..every(Duration::from_millis(interval))
+        };
+        let mut site = Site::with_paths(16, class, 4);
+        site.network.delay = delay * 1_000_000;
+        site.run(20);
+        // Every choice of up to two dead paths. The third ping must find one that works.
+        site.network.port_loss_percent =
+            |host, port| 100 * u64::from([host / 4, host % 4].contains(&u32::from(port % 4)));
+        assert_eq!(site.run(200).false_deaths, 0, "{interval}, {confirm}");
     }
 }
