@@ -145,7 +145,8 @@ fn measure(
     let during = Phase::between([&middle, &Reading::take(&setup.daemon, hosts)], &setup);
     let opened = setup.opened(SITE, killed);
     if is_alone {
-        during.print("during the outage", Aims(Vec::new()));
+        let memory = at_most("resident memory", during.memory as f64, 499e6, megabytes);
+        during.print("during the outage", Aims(vec![memory]));
     } else {
         let aims = outage_aims(&during, killed, [opened, setup.pages.first().copied()]);
         during.print("during the outage", aims);

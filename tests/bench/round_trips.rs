@@ -120,12 +120,12 @@ impl RoundTrips {
     }
 
     /// Returns the rate reached, the mean and the quantiles. The times of an overloaded tool
-    /// measure its queue, so the reason takes their place.
+    /// measure its queue, so the reason takes their place. Overload is more than 1 % loss.
     pub fn cells(self, load: Load) -> [String; 4] {
         let pings = self.replies + self.lost;
         let rate = pings as f64 / self.elapsed.as_secs_f64();
         let none = || ["-", "-"].map(String::from);
-        let (mean, [median, tail]) = if self.lost > 0 {
+        let (mean, [median, tail]) = if self.lost * 100 > pings {
             (format!("lost {} of {pings}", self.lost), none())
         } else if rate < MIN_RATE * load.rate() {
             ("rate not kept".to_owned(), none())
