@@ -4,25 +4,37 @@
 //! and confirming pings go the other way round. Together they try every path to a silent target
 //! before they repeat one.
 
+use heartprobe_os::clock::Clock;
 use probe_common::index::TargetIndex;
 
 use super::{Prober, send::PingReason};
 
 impl Prober {
     /// Steers the pings that are about to leave.
-    pub(super) fn choose_paths(&self, targets: &[TargetIndex], reason: PingReason) {
+    pub(super) fn choose_paths(
+        &self,
+        targets: &[TargetIndex],
+        reason: PingReason,
+        clock: &dyn Clock,
+    ) {
         if self.ports.paths <= 1 {
             return;
         }
+        let is_scarce = self.follow_ups.retries.are_scarce(clock.monotonic());
         let (rows, paths) = (self.observed.table.rows(), &self.observed.paths);
         for &target in targets {
             let row = &rows[target];
-            let path = if reason == PingReason::Schedule {
-                paths.next_turn(target)
-            } else {
-                let unanswered = row.sent().wrapping_sub(row.pong().0);
-                paths.turn(target).wrapping_sub(unanswered as u8)
+            let unanswered = row.sent().wrapping_sub(row.pong().0);
+            let mut path = match reason {
+                PingReason::Schedule => paths.next_turn(target),
+                _ => paths.turn(target).wrapping_sub(unanswered as u8),
             };
+            // A missed confirming ping counts towards a death, and its path may be the next in
+            // turn. If no retry can make up for that, the verdict comes before the figure.
+            let class = &self.fleet.classes[row.class().get()];
+            if unanswered > 0 && class.confirm_interval.is_some() && (is_scarce || !class.retries) {
+                path = self.ports.path_in(row.round(), row.sent()).wrapping_sub(1);
+            }
             let round = (self.ports).steer(row.round(), row.sent().wrapping_add(1), path);
             if round != row.round() {
                 row.set_round(round);

@@ -101,7 +101,7 @@ impl Prober {
             self.admit_follow_ups(&mut unreached, clock);
         }
         self.choose_ports(&unreached, reason, clock);
-        self.choose_paths(&unreached, reason);
+        self.choose_paths(&unreached, reason, clock);
         let rows = self.observed.table.rows();
         for &target in &unreached {
             self.observed.target_states.save_rtt(target, &rows[target]);

@@ -136,7 +136,7 @@ fn silent_host_is_tried_on_as_many_paths_as_it_gets_pings() {
         (5_000, 200, 0),
         (5_000, 50, 137),
         (400, 300, 0),
-        (400, 50, 90),
+        (5_000, 500, 400),
     ] {
         let class = Class {
             retries: false,
