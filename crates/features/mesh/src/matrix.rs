@@ -231,20 +231,20 @@ impl Mesh {
         }
     }
 
+    /// Outside a partition, heavy loss makes some links look cut by chance.
+    fn is_cut(&self, ends: [HostId; 2], link: &Link) -> bool {
+        link.is_cut(self.evidence.round) && self.judge.is_partitioned(&self.evidence, ends)
+    }
+
     /// Returns the fraction of pings that a link loses; `None` if its cell is not measured any more.
     fn loss_of(&self, ends: [HostId; 2], link: &Link) -> Option<f32> {
-        let Evidence {
-            hosts,
-            cells,
-            round,
-            ..
-        } = &self.evidence;
+        let Evidence { hosts, cells, .. } = &self.evidence;
         let cell = cells
             .get(hosts[ends[0]].zone, hosts[ends[1]].zone)
             .filter(|cell| is_current(cell))?;
         let oldest = cell.history().iter().rposition(|&links| links > 0.0);
         let pings = (oldest.unwrap_or(0) + 1).min(PERIODS) as f32 * PERIOD as f32;
-        Some(if link.is_cut(*round) {
+        Some(if self.is_cut(ends, link) {
             1.0
         } else {
             (link.lost_in(PERIODS) / pings).min(1.0)
@@ -257,7 +257,6 @@ impl Mesh {
             hosts,
             cells,
             links,
-            round,
             ..
         } = &self.evidence;
         let mut sums: BTreeMap<[u32; 2], Sum> = BTreeMap::new();
@@ -283,8 +282,7 @@ impl Mesh {
             if !self.evidence.has_lived(ends[1], link) {
                 let doubtful = link.lost[1..=PERIODS].iter().filter(|&&lost| lost > 0);
                 sum.doubtful_links += report_weight * doubtful.count() as f32;
-            } else if link.is_cut(*round) && self.judge.is_partitioned(&self.evidence, ends) {
-                // Outside a partition, heavy loss makes some links look cut by chance.
+            } else if self.is_cut(ends, link) {
                 sum.lossy_links += links.weight();
             } else {
                 sum.lossy_links += report_weight * link.lost_in(PERIODS) / PERIOD as f32;
