@@ -456,6 +456,7 @@ proptest! {
                 let seq = row.open();
                 row.record(seq, rtt, late, u32::MAX, 0);
                 live.observed.target_states.count_ping(target);
+                live.observed.target_states.count_scheduled(target, late);
                 live.observed.rtt_histograms.observe(target, live.observed.pong(target));
                 live.observed.target_states.see_boot(target, rtt);
                 now.beat(target.0, counts.pings + 1, Moment(SECOND));
@@ -480,6 +481,9 @@ proptest! {
             let live = last.live();
             for (name, &(counts, sum, beats)) in (0..).zip(&expected) {
                 prop_assert_eq!(last.counts(name), counts);
+                let (states, target) = (&live.observed.target_states, TargetIndex(name));
+                prop_assert_eq!(states.scheduled(target), counts.pings);
+                prop_assert_eq!(states.scheduled_missed(target), counts.late);
                 let rtt = live.observed.rtt_histograms.get(TargetIndex(name));
                 prop_assert_eq!((rtt.sum_ns, rtt.buckets.iter().sum()), (sum, counts.pongs));
                 let beaten = live.observed.sessions.counts(live.observed.table.rows(), ServiceIndex(name));
