@@ -1,7 +1,8 @@
 //! Reads a list or a table of hosts, for `heartprobe import` and `heartprobe run --file`.
 
-use std::path::Path;
+use std::{net::Ipv4Addr, path::Path};
 
+use foldhash::HashSet;
 use heartprobe_yaml::problem::Errors;
 
 use crate::{
@@ -36,6 +37,10 @@ impl HostList {
     /// # Errors
     /// If it is neither a list nor a table of hosts.
     pub fn parse(bytes: &[u8], file: &Path) -> Result<Self, Errors> {
+        if let Some(hosts) = plain_addresses(bytes) {
+            let skipped = Vec::new();
+            return Ok(Self { hosts, skipped });
+        }
         let mut group = ImportedGroup::default();
         group.is_verbatim = true;
         encoding::decode(bytes, file)
@@ -55,6 +60,21 @@ impl HostList {
             skipped: skipped.map(secrets::hide).collect(),
         })
     }
+}
+
+/// Reads a list with nothing but an IPv4 address on each line. The longest lists are of this kind,
+/// and the search for headings, columns and other formats would take seconds.
+fn plain_addresses(bytes: &[u8]) -> Option<Vec<ListedHost>> {
+    let (mut hosts, mut seen) = (Vec::new(), HashSet::default());
+    for line in str::from_utf8(bytes).ok()?.trim_ascii().lines() {
+        if seen.insert(line.parse::<Ipv4Addr>().ok()?) {
+            hosts.push(ListedHost {
+                address: line.to_owned(),
+                name: None,
+            });
+        }
+    }
+    (!hosts.is_empty()).then_some(hosts)
 }
 
 /// Adds the hosts of a list or a table to the group.
@@ -155,5 +175,15 @@ mod tests {
             let Errors(errors) = HostList::parse(text.as_bytes(), Path::new("hosts")).unwrap_err();
             assert!(errors[0].contains(cause), "{errors:?}");
         }
+    }
+
+    #[test]
+    fn plain_list_reads_as_it_does_with_a_comment() {
+        let plain = "192.0.2.9\r\n192.0.2.1\n192.0.2.9\n\n";
+        let commented = format!("{plain}# end\n");
+        assert_eq!(plain_addresses(commented.as_bytes()), None);
+        let list = HostList::parse(commented.as_bytes(), Path::new("list")).unwrap();
+        assert!(list.skipped.is_empty());
+        assert_eq!(plain_addresses(plain.as_bytes()), Some(list.hosts));
     }
 }

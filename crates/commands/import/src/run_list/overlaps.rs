@@ -1,7 +1,7 @@
 //! Makes each host of a list appear once. Lists often have both a network and some of its hosts,
 //! which a configuration refuses.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use foldhash::HashSet;
 use heartprobe_config::{Errors, MOST_TARGETS};
@@ -22,6 +22,11 @@ pub fn resolve(
         return Ok(listed);
     }
     drop_ambiguous_names(arguments, &mut listed);
+    // An IPv4 address has only one spelling, and the list has no line twice.
+    let is_ipv4 = |host: &ListedHost| host.address.parse::<Ipv4Addr>().is_ok();
+    if arguments.is_empty() && listed.len() <= MOST_TARGETS && listed.iter().all(is_ipv4) {
+        return Ok(listed);
+    }
     let mut taken = HashSet::default();
     let mut take = |text: &str| {
         let mut free = endpoints(text);
