@@ -97,7 +97,12 @@ fn compare(plan: &Plan, [one, two]: [Candidate<'_>; 2]) {
     let mut slower = Vec::new();
     for engine in plan.engines().filter(|&engine| one.has(engine)) {
         let fleet = Fleet::of(engine);
-        for &targets in plan.sizes.iter().filter(|&&size| size <= engine.most()) {
+        for &targets in &plan.sizes {
+            if f64::from(targets) / plan.interval.as_secs_f64() > f64::from(engine.most()) {
+                let engine = engine.name();
+                println!("Left out, unless --interval is longer: {engine}, {targets} targets\n");
+                continue;
+            }
             progress(engine.name(), targets);
             let (mut ones, mut twos) = (Vec::new(), Vec::new());
             for _ in 0..plan.rounds.unwrap_or(ROUNDS) {
