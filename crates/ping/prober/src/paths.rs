@@ -26,14 +26,18 @@ impl Prober {
             let row = &rows[target];
             let unanswered = row.sent().wrapping_sub(row.pong().0);
             let mut path = match reason {
-                PingReason::Schedule => paths.next_turn(target),
+                PingReason::Schedule => paths.turn(target) + 1,
                 _ => paths.turn(target).wrapping_sub(unanswered as u8),
             };
             // A missed confirming ping counts towards a death, and its path may be the next in
             // turn. If no retry can make up for that, the verdict comes before the figure.
             let class = &self.fleet.classes[row.class().get()];
-            if unanswered > 0 && class.confirm_interval.is_some() && (is_scarce || !class.retries) {
-                path = self.ports.path_in(row.round(), row.sent()).wrapping_sub(1);
+            let lacks_retries = class.confirm_interval.is_some() && (is_scarce || !class.retries);
+            let last = self.ports.path_in(row.round(), row.sent());
+            // A path can repeat if the silence did not begin with a scheduled ping.
+            let repeats = reason != PingReason::Schedule && path % self.ports.paths == last;
+            if unanswered > 0 && (lacks_retries || repeats) {
+                path = last.wrapping_sub(1);
             }
             let round = (self.ports).steer(row.round(), row.sent().wrapping_add(1), path);
             if round != row.round() {

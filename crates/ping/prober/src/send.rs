@@ -151,7 +151,10 @@ impl Prober {
             self.pings.extra_connections.insert((target, seq), reason);
         }
         match reason {
-            PingReason::Schedule => self.follow_ups.confirmations.watch(row.class(), flight),
+            PingReason::Schedule => {
+                self.observed.paths.advance_turn(target);
+                self.follow_ups.confirmations.watch(row.class(), flight);
+            }
             PingReason::Confirmation => {}
             PingReason::Retry => self.metrics.pings.retries.inc(),
         }

@@ -46,12 +46,12 @@ impl Paths {
         self.turns[target].load(Relaxed)
     }
 
-    /// Returns the path for a target's next scheduled ping. Only for the prober, and several paths.
+    /// Notes that a scheduled ping has left. Only for the prober.
     #[inline]
-    pub fn next_turn(&self, target: TargetIndex) -> u8 {
-        let path = (self.turn(target) + 1) % self.per_target as u8;
-        self.turns[target].store(path, Relaxed);
-        path
+    pub fn advance_turn(&self, target: TargetIndex) {
+        if let Some(turn) = self.turns.get(target.get()) {
+            turn.store((turn.load(Relaxed) + 1) % self.per_target as u8, Relaxed);
+        }
     }
 
     /// Records that a ping by a path was answered. Only for the prober.

@@ -152,3 +152,16 @@ fn silent_host_is_tried_on_as_many_paths_as_it_gets_pings() {
         assert_eq!(site.run(200).false_deaths, 0, "{interval}, {confirm}");
     }
 }
+
+#[test]
+fn one_dead_path_does_not_make_a_slow_host_critical() {
+    let class = Class {
+        confirm_interval: Some(Duration::from_secs(10)),
+        ..every(Duration::from_secs(30))
+    };
+    let mut site = Site::with_paths(4, class, 4);
+    site.network.delay = 700_000_000;
+    site.run(60);
+    site.network.port_loss_percent = |host, port| 100 * u64::from(u32::from(port % 4) == host);
+    assert_eq!(site.run(600).criticals, 0);
+}
