@@ -19,6 +19,7 @@ pub fn draw(monitor: &Namespace, folder: &Path) {
             .then_some(())
     };
     poll(WITHIN, has_outage).expect("a rack of the demo is down once in each cycle");
+    browser.until("/80\\s+down behind/.test(document.body.innerText)");
     browser.draw_down_to("#map", &folder.join("page.png"));
     // Long enough for its pings to tell the story.
     let dead = "return fetch('api/v1/targets?state=dead').then((answer) => answer.json())
@@ -27,5 +28,6 @@ pub fn draw(monitor: &Namespace, folder: &Path) {
     let host = host.expect("a host of the demo is dead for some seconds");
     browser.open(&format!("http://{}/targets/{host}", Daemon::web()));
     browser.until("document.querySelector('.beats .dead')");
-    browser.draw(&folder.join("host.png"));
+    browser.until("document.querySelector('.plot')");
+    browser.draw_down_to(".smoke", &folder.join("host.png"));
 }

@@ -69,5 +69,6 @@ pub fn draw(file: &Path) {
         Daemon::web()
     ));
     browser.until("document.querySelector('.plot')");
+    browser.run("document.querySelector('.smoke').scrollIntoView()");
     browser.draw_element(".smoke", file);
 }
