@@ -103,7 +103,7 @@ impl Samples {
     }
 }
 
-/// Sorts the times and returns their [`PERCENTILES`], ns; `None` if there are no times.
+/// Sorts the times and returns their [`PERCENTILES`] in nanoseconds, or `None` if there are none.
 pub(crate) fn percentiles(rtts: &mut [PackedRtt]) -> Option<[u32; 5]> {
     rtts.sort_unstable();
     (!rtts.is_empty()).then(|| PERCENTILES.map(|percent| percentile(rtts, percent)))

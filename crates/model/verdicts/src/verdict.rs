@@ -208,7 +208,7 @@ pub struct PingState {
     pub state: State,
     /// Missed in a row, ignoring unsent pings.
     pub missed: u32,
-    /// Good in a row, up to `up_after`. So a healthy target's state stays the same, and costs no write.
+    /// Good in a row, up to `up_after`. The limit keeps a healthy target's state constant.
     good: u8,
     /// Late or loaded in a row, ignoring missed pings. While the target is dead: answered in a row, in time or late.
     late: u8,

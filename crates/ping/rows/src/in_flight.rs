@@ -40,7 +40,7 @@ pub struct PingInFlight {
     pub is_retry: bool,
     /// Whether it is neither a retry nor a confirming ping.
     pub is_scheduled: bool,
-    /// The path that it took; `None`: the one that its target's row now gives it.
+    /// The path that it took. If `None`, the path follows from the target's current round.
     pub path: Option<u8>,
 }
 
