@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use heartprobe_rows::target_bitmap::TargetBitmap;
 use heartprobe_time::Moment;
 use probe_common::{
     index::TargetIndex,
@@ -29,8 +30,8 @@ const RETRY_INTERVAL: Duration = Duration::from_hours(1);
 /// Decides which pings are sent through sockets although raw frames are in use.
 #[derive(Debug, Default)]
 pub struct SocketChecks {
-    /// A bit for each target that answers only through sockets.
-    pinned: Vec<u64>,
+    /// The targets that answer only through sockets.
+    pinned: TargetBitmap,
     pinned_until: Moment,
     count: usize,
     /// The size of the fleet.
@@ -41,12 +42,11 @@ impl SocketChecks {
     /// Returns whether the next ping of a target, due at `now`, must be sent through a socket.
     pub(super) fn is_due(&mut self, target: TargetIndex, row: &Row, now: Moment) -> bool {
         if now >= self.pinned_until {
-            self.pinned.clear();
+            self.pinned = TargetBitmap::default();
             self.count = 0;
             self.pinned_until = now + RETRY_INTERVAL;
         }
-        let (word, bit) = (target.get() / 64, 1 << (target.0 % 64));
-        if self.pinned.get(word).is_some_and(|bits| bits & bit != 0) {
+        if self.pinned.contains(target) {
             return true;
         }
         let unanswered = row.sent().wrapping_sub(row.pong().0);
@@ -56,8 +56,7 @@ impl SocketChecks {
         if !answers_only_checks(row) {
             return false;
         }
-        self.pinned.resize(self.pinned.len().max(word + 1), 0);
-        self.pinned[word] |= bit;
+        self.pinned.insert(target);
         if let Some((address, _)) = row
             .address()
             .filter(|_| self.count == self.targets / BY_CHANCE)

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use foldhash::HashMap;
 use heartprobe_os::clock::Clock;
-use heartprobe_rows::in_flight::PingInFlight;
+use heartprobe_rows::{in_flight::PingInFlight, target_bitmap::TargetBitmap};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::loss::{LossHistory, WINDOW};
 use probe_common::{index::TargetIndex, row::PingAnswer};
@@ -21,7 +21,6 @@ use super::{
     Prober,
     rotation::{self, PORT_REST},
     send::PingReason,
-    target_set::TargetSet,
 };
 
 /// After this many missed trials, the old port rests before each further one.
@@ -38,7 +37,7 @@ const MAX_DETOURS: usize = 100_000;
 pub(super) struct Detours {
     all: HashMap<TargetIndex, Detour>,
     /// The keys of `all`, which spare all other pings the lookup.
-    targets: TargetSet,
+    targets: TargetBitmap,
 }
 
 #[derive(Debug, Default)]

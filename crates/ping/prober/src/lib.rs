@@ -31,7 +31,6 @@ mod send;
 mod services;
 mod sessions;
 mod share;
-mod target_set;
 mod warnings;
 mod witnesses;
 

@@ -4,9 +4,8 @@
 //! these need no locks. The first prober hears all beats, so it also has all targets with services.
 
 use heartprobe_fleet::Fleet;
+use heartprobe_rows::target_bitmap::TargetBitmap;
 use probe_common::index::TargetIndex;
-
-use super::target_set::TargetSet;
 
 /// Targets with consecutive numbers have the same prober: their rows and states share cache lines.
 const BLOCK: u32 = 64;
@@ -34,7 +33,7 @@ impl ProberShare {
 
 /// The targets with services.
 #[derive(Debug, Default)]
-pub(super) struct BeatTargets(TargetSet);
+pub(super) struct BeatTargets(TargetBitmap);
 
 impl BeatTargets {
     /// Finds the targets with services in a fleet. The set stays empty if there is only one prober.
@@ -42,7 +41,7 @@ impl BeatTargets {
         if share.of == 1 {
             return Self::default();
         }
-        let mut targets = TargetSet::default();
+        let mut targets = TargetBitmap::default();
         for (_, service) in fleet.services() {
             targets.insert(service.target);
         }

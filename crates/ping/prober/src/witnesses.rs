@@ -18,6 +18,7 @@ use foldhash::HashMap;
 use heartprobe_rows::{
     engine::{Engine, WitnessReport},
     in_flight::PingInFlight,
+    target_bitmap::TargetBitmap,
 };
 use heartprobe_time::Moment;
 use heartprobe_verdicts::{cause::Cause, verdict::State, witness::WitnessReports};
@@ -29,7 +30,7 @@ use probe_common::{
     witness::WitnessRequest,
 };
 
-use super::{Prober, Report, target_set::TargetSet};
+use super::{Prober, Report};
 
 /// How many candidates are considered per round. In a large fleet, choosing must not take longer than a ping.
 const CANDIDATES: usize = 32;
@@ -60,7 +61,7 @@ const KEPT: usize = 64;
 pub(super) struct Witnesses {
     missed: HashMap<TargetIndex, WitnessReports>,
     /// At least the targets in `missed`, which spares all other pongs the lookup.
-    may_be_missed: TargetSet,
+    may_be_missed: TargetBitmap,
     /// Targets that others are to be asked about.
     due: Vec<TargetIndex>,
     /// The number of the first of the requests.

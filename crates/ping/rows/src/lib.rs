@@ -22,6 +22,7 @@ pub mod rejections;
 pub mod relays;
 pub mod sessions;
 pub mod table;
+pub mod target_bitmap;
 pub mod targets;
 pub mod zeroed;
 

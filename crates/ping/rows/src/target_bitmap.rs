@@ -4,23 +4,29 @@ use probe_common::index::TargetIndex;
 
 /// One bit for each target, up to the highest one that was inserted.
 #[derive(Debug, Default)]
-pub(super) struct TargetSet(Vec<u64>);
+pub struct TargetBitmap(Vec<u64>);
 
-impl TargetSet {
-    pub(super) fn insert(&mut self, target: TargetIndex) {
+impl TargetBitmap {
+    /// Adds a target.
+    #[inline]
+    pub fn insert(&mut self, target: TargetIndex) {
         let (word, bit) = position(target);
         self.0.resize(self.0.len().max(word + 1), 0);
         self.0[word] |= bit;
     }
 
-    pub(super) fn remove(&mut self, target: TargetIndex) {
+    /// Removes a target, if it is in the set.
+    #[inline]
+    pub fn remove(&mut self, target: TargetIndex) {
         let (word, bit) = position(target);
         if let Some(bits) = self.0.get_mut(word) {
             *bits &= !bit;
         }
     }
 
-    pub(super) fn contains(&self, target: TargetIndex) -> bool {
+    /// Returns whether a target is in the set.
+    #[inline]
+    pub fn contains(&self, target: TargetIndex) -> bool {
         let (word, bit) = position(target);
         self.0.get(word).is_some_and(|bits| bits & bit != 0)
     }
