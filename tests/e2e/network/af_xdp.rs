@@ -105,15 +105,8 @@ fn frames_that_the_driver_drops_are_unsent() {
     assert_eq!(scrape.changes_to("dead"), 0, "{}", daemon.log());
 }
 
-#[test]
-fn host_that_needs_a_rule_of_the_firewall_stays_up() {
-    require_root!("nft");
-    let net = Net::new();
-    let host = Host::start(&net.fleet, HOSTS[0]);
-    let config = format!("engine: {}\n{}", raw_engine(), fleet(&HOSTS[..1]));
-    let daemon = Daemon::run(&net.monitor, &config);
-    daemon.until_state(HOSTS[0], State::Up);
-    // Only pings that pass the monitor's netfilter get the mark that the fleet requires.
+/// Makes the fleet require a mark that pings get only from the monitor's netfilter.
+fn drop_raw_frames(net: &Net) {
     let table = |hook, rule| {
         format!(
             "table ip t {{ chain c {{ type filter hook {hook} priority 0; udp dport 4862 {rule}; }}; }}"
@@ -123,6 +116,17 @@ fn host_that_needs_a_rule_of_the_firewall_stays_up() {
         .run("nft", &[&table("output", "ip dscp set 46")]);
     net.fleet
         .run("nft", &[&table("input", "ip dscp != 46 drop")]);
+}
+
+#[test]
+fn host_that_needs_a_rule_of_the_firewall_stays_up() {
+    require_root!("nft");
+    let net = Net::new();
+    let host = Host::start(&net.fleet, HOSTS[0]);
+    let config = format!("engine: {}\n{}", raw_engine(), fleet(&HOSTS[..1]));
+    let daemon = Daemon::run(&net.monitor, &config);
+    daemon.until_state(HOSTS[0], State::Up);
+    drop_raw_frames(&net);
     daemon.holds(HOSTS[0], State::Up, 12);
     daemon.logged_once("answered the pings from sockets between them");
     let missed = daemon.scrape().sum("heartprobe_pings_missed_total", &[]);
@@ -130,4 +134,30 @@ fn host_that_needs_a_rule_of_the_firewall_stays_up() {
     assert!(scrape.sum("heartprobe_pings_missed_total", &[]) < missed + 2);
     host.now(silent());
     daemon.until_state(HOSTS[0], State::Dead);
+}
+
+#[test]
+fn host_that_needs_the_firewall_and_has_a_dead_path_stays_up() {
+    require_root!("nft");
+    for paths in [2, 4] {
+        let net = Net::new();
+        let _host = Host::start(&net.fleet, HOSTS[0]);
+        let dead_path = format!(
+            "table ip p {{ chain c {{ type filter hook input priority 0; \
+             udp dport 4862 udp sport & {} == 1 drop; }}; }}",
+            paths - 1
+        );
+        net.fleet.run("nft", &[&dead_path]);
+        let (engine, fleet) = (raw_engine(), fleet(&HOSTS[..1]));
+        let config = format!("engine: {engine}\nsource_ports: {paths}\n{fleet}");
+        let daemon = Daemon::run(&net.monitor, &config);
+        daemon.until_state(HOSTS[0], State::Up);
+        drop_raw_frames(&net);
+        let before = daemon.scrape().pings(HOSTS[0]).unwrap();
+        let scrape = daemon.until("40 more pings", after(40), |scrape| {
+            scrape.pings(HOSTS[0]) >= Some(before + 40)
+        });
+        assert_eq!(scrape.changes_to("dead"), 0, "{}", daemon.log());
+        daemon.logged_once("answered the pings from sockets between them");
+    }
 }

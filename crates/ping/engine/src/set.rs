@@ -12,7 +12,7 @@
 //! * For VLAN interfaces on a bridge with `vlan_filtering`.
 //! * For unresolved neighbours, so that the kernel resolves them.
 //! * After a missed ping, and then once in twelve pings, so that no host is `dead` only because raw
-//!   frames fail.
+//!   frames fail. With several paths, also after the second missed ping.
 //! * For a host that repeatedly answers pings from sockets, but not raw frames. Such a host may
 //!   need NAT. The monitor tries raw frames again every hour.
 

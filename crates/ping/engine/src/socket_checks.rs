@@ -36,6 +36,8 @@ pub struct SocketChecks {
     count: usize,
     /// The size of the fleet.
     pub targets: usize,
+    /// The number of paths to each target.
+    pub paths: u8,
 }
 
 impl SocketChecks {
@@ -51,7 +53,8 @@ impl SocketChecks {
         }
         let unanswered = row.sent().wrapping_sub(row.pong().0);
         if unanswered > 0 {
-            return unanswered % CHECK_PERIOD == 1;
+            // The first check may have taken a dead path.
+            return unanswered % CHECK_PERIOD == 1 || unanswered == 2 && self.paths > 1;
         }
         if !answers_only_checks(row) {
             return false;
@@ -118,6 +121,16 @@ mod tests {
             pings(&mut checks, &row, (16, 0), |_| false),
             "rsrrrrrrrrrrrsrr"
         );
+    }
+
+    #[test]
+    fn silent_host_with_several_paths_gets_a_second_check() {
+        let mut checks = SocketChecks {
+            paths: 4,
+            ..SocketChecks::default()
+        };
+        let pings = pings(&mut checks, &Row::default(), (16, 0), |_| false);
+        assert_eq!(pings, "rssrrrrrrrrrrsrr");
     }
 
     #[test]

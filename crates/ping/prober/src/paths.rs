@@ -1,8 +1,8 @@
 //! Chooses the path of each ping, if there are several.
 //!
-//! Scheduled pings take the paths in turn, so that each has the same weight in the figures. Retries
-//! and confirming pings go the other way round. Together they try every path to a silent target
-//! before they repeat one.
+//! Scheduled pings take the paths in turn, so that each has the same weight in the figures. The
+//! first retry or confirming ping takes the path that last answered. Later ones go through the
+//! paths in reverse, so that a silent target is soon tried on every path.
 
 use heartprobe_os::clock::Clock;
 use probe_common::index::TargetIndex;
@@ -33,10 +33,14 @@ impl Prober {
             // turn. If no retry can make up for that, the verdict comes before the figure.
             let class = &self.fleet.classes[row.class().get()];
             let lacks_retries = class.confirm_interval.is_some() && (is_scarce || !class.retries);
-            let last = self.ports.path_in(row.round(), row.sent());
+            let last = paths.last_sent(target);
             // A path can repeat if the silence did not begin with a scheduled ping.
             let repeats = reason != PingReason::Schedule && path % self.ports.paths == last;
-            if unanswered > 0 && (lacks_retries || repeats) {
+            if unanswered == 1 && reason != PingReason::Schedule && !lacks_retries {
+                // Engines with raw frames send this ping through a socket. On a dead path, that
+                // check could not show that the raw frames are at fault.
+                path = paths.last_answered(target);
+            } else if unanswered > 0 && (lacks_retries || repeats) {
                 path = last.wrapping_sub(1);
             }
             let round = (self.ports).steer(row.round(), row.sent().wrapping_add(1), path);

@@ -137,8 +137,10 @@ impl Prober {
             self.unsent(target, reason, now);
             return;
         }
+        let path = self.ports.path_in(row.round(), seq);
+        self.observed.paths.record_sent(target, path);
         let flight = PingInFlight {
-            path: Some(self.ports.path_in(row.round(), seq)),
+            path: Some(path),
             ..reason.flight(target, seq, at)
         };
         // The engine counts a connection once it is made, and reports its end.

@@ -14,6 +14,8 @@ pub struct Paths {
     histories: Zeroed<AtomicU32>,
     /// The path of each target's last scheduled ping.
     turns: Zeroed<AtomicU8>,
+    last_sent: Zeroed<AtomicU8>,
+    last_answered: Zeroed<AtomicU8>,
     /// The targets with a lost ping in any history.
     with_loss: Marks,
 }
@@ -36,6 +38,8 @@ impl Paths {
             per_target: paths,
             histories: Zeroed::new(kept),
             turns: Zeroed::new(kept / paths),
+            last_sent: Zeroed::new(kept / paths),
+            last_answered: Zeroed::new(kept / paths),
             with_loss: Marks::new(targets),
         }
     }
@@ -44,6 +48,26 @@ impl Paths {
     #[inline]
     pub fn turn(&self, target: TargetIndex) -> u8 {
         self.turns[target].load(Relaxed)
+    }
+
+    /// Returns the path of a target's last ping of any kind. Only for several paths.
+    #[inline]
+    pub fn last_sent(&self, target: TargetIndex) -> u8 {
+        self.last_sent[target].load(Relaxed)
+    }
+
+    /// Returns the path on which a target last answered. Only for several paths.
+    #[inline]
+    pub fn last_answered(&self, target: TargetIndex) -> u8 {
+        self.last_answered[target].load(Relaxed)
+    }
+
+    /// Records that a ping has left by a path. Only for the prober.
+    #[inline]
+    pub fn record_sent(&self, target: TargetIndex, path: u8) {
+        if let Some(last) = self.last_sent.get(target.get()) {
+            last.store(path, Relaxed);
+        }
     }
 
     /// Notes that a scheduled ping has left. Only for the prober.
@@ -57,6 +81,9 @@ impl Paths {
     /// Records that a ping by a path was answered. Only for the prober.
     #[inline]
     pub fn record_answer(&self, target: TargetIndex, path: u32) {
+        if let Some(last) = self.last_answered.get(target.get()) {
+            last.store(path as u8, Relaxed);
+        }
         self.record(target, path, false);
     }
 

@@ -47,6 +47,11 @@ pub struct Network {
     pub is_alive: fn(u32) -> bool,
     pub loss_percent: u64,
     pub port_loss_percent: PortLoss,
+    /// Whether only the second and third ping of a silence arrive, which leave through sockets.
+    pub drops_raw_frames: bool,
+    /// Whether the kernel refuses to send, by the number of the attempt.
+    pub refuses: fn(u64) -> bool,
+    attempts: u64,
     ports: Ports,
     /// The round-trip time (ns) to record for a ping that leaves in this second; `None` loses it.
     pub rtt: fn(u64) -> Option<u32>,
@@ -123,7 +128,12 @@ impl Engine for Network {
         for target in targets.drain(..) {
             let row = &table.rows()[target];
             let seq = row.open();
-            if self.answers(target.0, self.ports.index(row.round(), seq), at.0)
+            self.attempts += 1;
+            let left = !(self.refuses)(self.attempts);
+            let is_dropped = self.drops_raw_frames && !matches!(seq - row.pong().0, 2 | 3);
+            if left
+                && !is_dropped
+                && self.answers(target.0, self.ports.index(row.round(), seq), at.0)
                 && let Some(rtt) = (self.rtt)(at.0 / SECOND)
             {
                 self.replies.push_back((at + self.delay, target, seq, rtt));
@@ -133,7 +143,7 @@ impl Engine for Network {
                 target,
                 seq,
                 at,
-                left: true,
+                left,
             });
         }
         Ok(())
@@ -199,6 +209,9 @@ impl Site {
             is_alive: |_| true,
             loss_percent: 0,
             port_loss_percent: |_, _| 0,
+            drops_raw_frames: false,
+            refuses: |_| false,
+            attempts: 0,
             ports,
             rtt: |_| Some(1_000),
             delay: 0,

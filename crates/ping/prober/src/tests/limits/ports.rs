@@ -165,3 +165,57 @@ fn one_dead_path_does_not_make_a_slow_host_critical() {
     site.network.port_loss_percent = |host, port| 100 * u64::from(u32::from(port % 4) == host);
     assert_eq!(site.run(600).criticals, 0);
 }
+
+#[test]
+fn dead_path_does_not_defeat_the_check_of_raw_frames() {
+    let one_of_two: PortLoss = |host, port| 100 * u64::from(u32::from(port % 2) == host % 2);
+    let one_of_four: PortLoss = |host, port| 100 * u64::from(u32::from(port % 4) == host % 4);
+    let two_of_four: PortLoss = |_, port| 100 * u64::from(port % 4 < 2);
+    // A fleet runs short of retries, so most of its checks are scheduled pings.
+    for (hosts, paths, fault) in [
+        (2, 2, one_of_two),
+        (1, 4, two_of_four),
+        (HOSTS, 2, one_of_two),
+        (HOSTS, 4, one_of_four),
+    ] {
+        for confirm_interval in [None, Some(Duration::from_millis(200))] {
+            let class = Class {
+                confirm_interval,
+                ..Class::default()
+            };
+            let mut site = Site::with_paths(hosts, class, paths);
+            site.network.port_loss_percent = fault;
+            site.run(60);
+            site.network.drops_raw_frames = true;
+            let deaths = site.run(200).false_deaths;
+            assert_eq!(
+                deaths, 0,
+                "{hosts} hosts, {paths} paths, {confirm_interval:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn unsent_ping_does_not_use_up_the_turn_of_its_path() {
+    let mut site = Site::with_paths(1, Class::default(), 4);
+    site.network.refuses = |attempt| attempt % 4 == 0;
+    site.run(200);
+    let losses = site.network.observed.paths.losses(TargetIndex(0));
+    assert_eq!(losses.collect::<Vec<_>>(), [Some(0.0); 4]);
+}
+
+#[test]
+fn unsent_ping_does_not_send_the_next_one_back_to_a_dead_path() {
+    let class = Class {
+        retries: false,
+        confirm_interval: Some(Duration::from_millis(200)),
+        ..Class::default()
+    };
+    let mut site = Site::with_paths(16, class, 4);
+    site.run(20);
+    site.network.refuses = |attempt| mix(attempt).is_multiple_of(10);
+    site.network.port_loss_percent =
+        |host, port| 100 * u64::from([host / 4, host % 4].contains(&u32::from(port % 4)));
+    assert_eq!(site.run(1_000).false_deaths, 0);
+}
