@@ -114,10 +114,11 @@ impl HostArgs {
             Some(file) => run_list::read(file, &self.hosts)?,
             None => (Vec::new(), HostNames::default()),
         };
-        let groups = Groups {
-            names,
-            ..self.groups(&listed)?
-        };
+        let mut groups = self.groups(&listed)?;
+        // Queries, API clients and stored history know a listed host by its address.
+        if self.is_awaited(is_interactive) {
+            groups.names = names;
+        }
         let text = self.render(&groups, is_interactive)?;
         let config = parse_config(&text, &groups)?;
         if self.probe() == "icmp"
@@ -139,6 +140,11 @@ impl HostArgs {
             );
         }
         Ok((config, text))
+    }
+
+    /// Returns whether the run is for its screen or summary, as opposed to a lasting monitor.
+    const fn is_awaited(&self, is_interactive: bool) -> bool {
+        is_interactive || self.count.is_some()
     }
 
     const fn probe(&self) -> &'static str {
@@ -212,7 +218,7 @@ impl HostArgs {
 
     fn defaults(&self, size: u128, is_interactive: bool) -> Value {
         let usual = Class::default();
-        let is_awaited = is_interactive || self.count.is_some();
+        let is_awaited = self.is_awaited(is_interactive);
         let fast = (is_awaited && size <= MAX_FAST_HOSTS).then_some(Duration::from_secs(1));
         let interval = self.interval.or(fast).unwrap_or(usual.interval);
         let timeout = self.interval.unwrap_or(usual.timeout).min(MAX_TIMEOUT);
@@ -366,6 +372,22 @@ mod tests {
             let class = &classes(arguments, has_screen)[0];
             let times = [class.interval, class.timeout].map(|time| time.as_millis());
             assert_eq!((times, class.retries), (expected, true), "{arguments}");
+        }
+    }
+
+    #[test]
+    fn monitor_that_may_be_scraped_labels_listed_hosts_by_address() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "name,address\nweb-1,192.0.2.1:22\n").unwrap();
+        for (flag, is_interactive, is_named) in [
+            ("-4", false, false),
+            ("-4", true, true),
+            ("-c1", false, true),
+        ] {
+            let words = ["--tcp", flag, "-f", file.path().to_str().unwrap()];
+            let args = RunArgs::from_words(words).unwrap().hosts;
+            let (_, text) = args.config(is_interactive).unwrap();
+            assert_eq!(text.contains("web-1"), is_named, "{text}");
         }
     }
 
