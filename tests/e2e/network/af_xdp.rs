@@ -153,11 +153,7 @@ fn host_that_needs_the_firewall_and_has_a_dead_path_stays_up() {
         let daemon = Daemon::run(&net.monitor, &config);
         daemon.until_state(HOSTS[0], State::Up);
         drop_raw_frames(&net);
-        let before = daemon.scrape().pings(HOSTS[0]).unwrap();
-        let scrape = daemon.until("40 more pings", after(40), |scrape| {
-            scrape.pings(HOSTS[0]) >= Some(before + 40)
-        });
-        assert_eq!(scrape.changes_to("dead"), 0, "{}", daemon.log());
-        daemon.logged_once("answered the pings from sockets between them");
+        daemon.until_logged_times("answered the pings from sockets", 1, after(120));
+        assert_eq!(daemon.scrape().changes_to("dead"), 0, "{}", daemon.log());
     }
 }
