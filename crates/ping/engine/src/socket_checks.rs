@@ -2,7 +2,7 @@
 //!
 //! Raw frames bypass netfilter, TC and whatever else the network stack does to a packet. So the second of several unanswered pings
 //! in a row is sent through a socket, and after that one in every few. A target that answers only those stays with the sockets for
-//! a while.
+//! a while. With several paths, the third ping is sent through a socket too.
 
 use std::time::Duration;
 

@@ -188,9 +188,12 @@ impl Prober {
             .witnesses
             .answer(target, flight.seq + u32::from(flight.is_retry), now);
         self.follow_ups.rejections.forget(target);
-        observed
-            .paths
-            .record_answer(target, self.path(row, flight).into());
+        let path = self.path(row, flight);
+        observed.paths.record_answer(target, path.into());
+        // A slow host gets a confirming ping in every interval. Those must not stay on one path.
+        if flight.is_scheduled || before.missed > 0 {
+            observed.paths.set_last_answered(target, path);
+        }
         observed.target_states.see_boot(target, row.boot());
         let missed = (self.follow_ups.confirmations).end_misses(target, before.missed);
         let lost = if was_alive(before, class) { missed } else { 0 };

@@ -62,6 +62,14 @@ impl Paths {
         self.last_answered[target].load(Relaxed)
     }
 
+    /// Sets the path on which a target last answered. Only for the prober.
+    #[inline]
+    pub fn set_last_answered(&self, target: TargetIndex, path: u8) {
+        if let Some(last) = self.last_answered.get(target.get()) {
+            last.store(path, Relaxed);
+        }
+    }
+
     /// Records that a ping has left by a path. Only for the prober.
     #[inline]
     pub fn record_sent(&self, target: TargetIndex, path: u8) {
@@ -81,9 +89,6 @@ impl Paths {
     /// Records that a ping by a path was answered. Only for the prober.
     #[inline]
     pub fn record_answer(&self, target: TargetIndex, path: u32) {
-        if let Some(last) = self.last_answered.get(target.get()) {
-            last.store(path as u8, Relaxed);
-        }
         self.record(target, path, false);
     }
 

@@ -159,11 +159,13 @@ fn one_dead_path_does_not_make_a_slow_host_critical() {
         confirm_interval: Some(Duration::from_secs(10)),
         ..every(Duration::from_secs(30))
     };
-    let mut site = Site::with_paths(4, class, 4);
-    site.network.delay = 700_000_000;
-    site.run(60);
-    site.network.port_loss_percent = |host, port| 100 * u64::from(u32::from(port % 4) == host);
-    assert_eq!(site.run(600).criticals, 0);
+    for intervals in 2..6 {
+        let mut site = Site::with_paths(4, class.clone(), 4);
+        site.network.delay = 700_000_000;
+        site.run(30 * intervals);
+        site.network.port_loss_percent = |host, port| 100 * u64::from(u32::from(port % 4) == host);
+        assert_eq!(site.run(600).criticals, 0, "after {intervals} intervals");
+    }
 }
 
 #[test]
