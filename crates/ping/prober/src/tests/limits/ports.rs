@@ -23,6 +23,16 @@ fn tally(site: &Site) -> [u32; 2] {
     })
 }
 
+/// Gives each host one dead path of four.
+fn one_of_four(host: u32, port: u16) -> u64 {
+    100 * u64::from(u32::from(port % 4) == host % 4)
+}
+
+/// Gives 16 hosts every choice of one or two dead paths of four.
+fn up_to_two_of_four(host: u32, port: u16) -> u64 {
+    100 * u64::from([host / 4, host % 4].contains(&u32::from(port % 4)))
+}
+
 #[test]
 fn loss_of_one_member_of_a_bundle_does_not_fade() {
     for (paths, seconds) in [(1, 5), (1, 1), (4, 5)] {
@@ -146,9 +156,8 @@ fn silent_host_is_tried_on_as_many_paths_as_it_gets_pings() {
         let mut site = Site::with_paths(16, class, 4);
         site.network.delay = delay * 1_000_000;
         site.run(20);
-        // Every choice of up to two dead paths. The third ping must find one that works.
-        site.network.port_loss_percent =
-            |host, port| 100 * u64::from([host / 4, host % 4].contains(&u32::from(port % 4)));
+        // The third ping must find a path that works.
+        site.network.port_loss_percent = up_to_two_of_four;
         assert_eq!(site.run(200).false_deaths, 0, "{interval}, {confirm}");
     }
 }
@@ -163,7 +172,7 @@ fn one_dead_path_does_not_make_a_slow_host_critical() {
         let mut site = Site::with_paths(4, class.clone(), 4);
         site.network.delay = 700_000_000;
         site.run(30 * intervals);
-        site.network.port_loss_percent = |host, port| 100 * u64::from(u32::from(port % 4) == host);
+        site.network.port_loss_percent = one_of_four;
         assert_eq!(site.run(600).criticals, 0, "after {intervals} intervals");
     }
 }
@@ -171,7 +180,6 @@ fn one_dead_path_does_not_make_a_slow_host_critical() {
 #[test]
 fn dead_path_does_not_defeat_the_check_of_raw_frames() {
     let one_of_two: PortLoss = |host, port| 100 * u64::from(u32::from(port % 2) == host % 2);
-    let one_of_four: PortLoss = |host, port| 100 * u64::from(u32::from(port % 4) == host % 4);
     let two_of_four: PortLoss = |_, port| 100 * u64::from(port % 4 < 2);
     // A fleet runs short of retries, so most of its checks are scheduled pings.
     for (hosts, paths, fault) in [
@@ -217,7 +225,6 @@ fn unsent_ping_does_not_send_the_next_one_back_to_a_dead_path() {
     let mut site = Site::with_paths(16, class, 4);
     site.run(20);
     site.network.refuses = |attempt| mix(attempt).is_multiple_of(10);
-    site.network.port_loss_percent =
-        |host, port| 100 * u64::from([host / 4, host % 4].contains(&u32::from(port % 4)));
+    site.network.port_loss_percent = up_to_two_of_four;
     assert_eq!(site.run(1_000).false_deaths, 0);
 }
