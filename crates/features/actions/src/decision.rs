@@ -15,6 +15,7 @@
 pub mod conditions;
 pub mod coverage;
 pub mod handover;
+pub mod incident_orders;
 pub mod notices;
 pub mod observation;
 pub mod parent_returns;

@@ -13,7 +13,7 @@ use heartprobe_live::{
 
 use crate::{
     ActionPhase, ActionRule, ActionRules, Trigger,
-    decision::notices::subject,
+    decision::incident_orders::subject,
     orders::shared_orders::{ReceiverId, SharedOrders, TargetOrders},
 };
 

@@ -14,7 +14,7 @@ use heartprobe_incidents::{Incident, Severity};
 use heartprobe_live::incidents::{Incidents, report::IncidentReport};
 use heartprobe_time::Moment;
 
-use super::notices::{UNKNOWN, subject};
+use super::incident_orders::{UNKNOWN, subject};
 use crate::{ActionRule, Orders};
 
 #[derive(Debug, Default)]

@@ -10,17 +10,18 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use heartprobe_fleet::TargetId;
 use heartprobe_incidents::{Incident, IncidentKind, Severity};
 use heartprobe_live::{
-    events::Subject,
     incidents::{Incidents, report::IncidentReport},
     snapshot::Live,
 };
 use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::State;
 
-use super::handover::Handovers;
+use super::{
+    handover::Handovers,
+    incident_orders::{UNKNOWN, subject},
+};
 use crate::{
     ActionEvent, ActionPhase, ActionRule, MessageFormat, Orders, orders::event::IncidentNotice,
 };
@@ -32,9 +33,6 @@ const SHRUNK: Duration = Duration::from_mins(1);
 
 /// An incident that never stops changing is reported after this time.
 const LONGEST_WAIT: Duration = Duration::from_mins(2);
-
-/// How long an incident that was reported may be unknown here before it is taken for ended: a new leader may adopt it yet.
-pub const UNKNOWN: Duration = Duration::from_mins(1);
 
 /// Followers can open one incident twice. They agree on one of the two within this time.
 const RACE: Duration = Duration::from_secs(2);
@@ -104,14 +102,6 @@ fn next_report(incident: &Incident, orders: &Orders) -> IncidentReport {
         wave: told.map_or(incident.headline.wave, |told| told.report.wave),
         ..incident.into()
     }
-}
-
-/// Returns the key of an incident's orders. No group has an empty name.
-pub fn subject(id: &str) -> Subject {
-    Subject::Target(TargetId {
-        group: "".into(),
-        target: id.into(),
-    })
 }
 
 /// A rule's observations of the incidents that it may report.
