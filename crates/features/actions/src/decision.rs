@@ -7,11 +7,13 @@
 //! | --- | --- |
 //! | [`permission`] | Is this monitor fit, and is it the one that acts? |
 //! | [`coverage`] | Which hosts does the rule select? |
+//! | [`announcements`] | Which verdict does a load balancer get during an announced restart? |
 //! | [`observation`], [`parent_returns`] | How fresh is a verdict, and what has just changed? |
 //! | [`selection`] | Which hosts fit within `for`, `at_most` and `per_minute`? |
 //! | [`handover`] | Which incidents have taken over the hosts of another? |
 //! | [`notices`] | Which message about an incident is due? |
 
+pub mod announcements;
 pub mod conditions;
 pub mod coverage;
 pub mod handover;

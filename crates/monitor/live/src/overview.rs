@@ -109,9 +109,20 @@ impl Overview<'_> {
 
     /// Returns the verdict on a service.
     pub fn service_verdict(&self, service: ServiceIndex) -> Verdict {
+        self.service_verdicts().get(service)
+    }
+
+    /// Returns the services that are not up, in ascending order, without reading the others.
+    pub fn services_other_than_up(&self) -> impl Iterator<Item = (ServiceIndex, &Service)> {
+        let verdicts = self.service_verdicts();
+        let indexes = verdicts.services_other_than_up(self.fleet.services.len());
+        (indexes.into_iter()).filter_map(|index| Some((index, self.fleet.service(index)?)))
+    }
+
+    fn service_verdicts(&self) -> &Verdicts<ServiceIndex> {
         match &self.shared {
-            None => self.own.service_verdict(service),
-            Some((judged, _)) => judged.service_verdicts.get(service),
+            None => &self.own.live.published.service_verdicts,
+            Some((judged, _)) => &judged.service_verdicts,
         }
     }
 

@@ -219,10 +219,26 @@ impl<'a> ServiceReading<'a> {
             .map(Duration::from_nanos)
     }
 
+    /// Returns what this monitor alone thinks of it.
+    pub fn opinion(&self) -> State {
+        self.snapshot.live.observed.sessions.state(self.index)
+    }
+
+    /// Returns its session timeout, which its sender may have chosen.
+    pub fn session_timeout(&self) -> Duration {
+        let asked = self.row.newest_beat().session;
+        Duration::from_nanos(self.service.policy.limits(asked).timeout)
+    }
+
     /// Returns the age of its last beat; `None` before the first.
     pub fn beat_age(&self) -> Option<Duration> {
+        self.last_beat().map(|at| self.snapshot.age(at))
+    }
+
+    /// Returns when its last beat arrived; `None` before the first.
+    pub fn last_beat(&self) -> Option<Moment> {
         let newest = self.row.newest_beat().at;
-        (newest != 0).then(|| self.snapshot.age(Moment(newest)))
+        (newest != 0).then_some(Moment(newest))
     }
 }
 

@@ -14,7 +14,7 @@ use heartprobe_fleet::{Fleet, ParentState};
 use heartprobe_rows::{marks::Marks, zeroed::Zeroed};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::{cause::Cause, verdict::State};
-use probe_common::index::TargetIndex;
+use probe_common::index::{ServiceIndex, TargetIndex};
 use serde::{Deserialize, Serialize};
 
 const MILLISECOND: u64 = 1_000_000;
@@ -125,6 +125,14 @@ impl Verdicts<TargetIndex> {
     /// Returns the indexes below `len` whose verdict is not `up`, in ascending order. Free indexes are among them.
     pub fn other_than_up(&self, len: usize) -> Vec<TargetIndex> {
         self.up.unmarked(len)
+    }
+}
+
+impl Verdicts<ServiceIndex> {
+    /// Returns the same for services.
+    pub fn services_other_than_up(&self, len: usize) -> Vec<ServiceIndex> {
+        let indexes = self.up.unmarked(len).into_iter();
+        indexes.map(|index| ServiceIndex(index.0)).collect()
     }
 }
 

@@ -8,7 +8,7 @@ use probe_common::index::{ServiceIndex, TargetIndex};
 
 use crate::{
     ActionRule, Coverage, ReportedState,
-    decision::{observation::Observation, selection::Candidate},
+    decision::{announcements::RuleVerdicts, observation::Observation, selection::Candidate},
 };
 
 /// A subject in a state that the rule acts on. It has no name, so that a poll can find and compare
@@ -55,6 +55,24 @@ pub struct RuleView<'a> {
 }
 
 impl RuleView<'_> {
+    const fn verdicts(&self) -> RuleVerdicts<'_> {
+        RuleVerdicts {
+            rule: self.rule,
+            overview: self.overview,
+            now: self.now,
+        }
+    }
+
+    /// Returns the indexes of all hosts that may not be up for this rule, in no order.
+    fn unwell_hosts(&self) -> Vec<TargetIndex> {
+        let mut hosts = self.overview.other_than_up();
+        if self.rule.action.policy().steers {
+            let services = self.overview.services_other_than_up();
+            hosts.extend(services.map(|(_, service)| service.target));
+        }
+        hosts
+    }
+
     pub fn matches(&self) -> impl Iterator<Item = Match> {
         let targets = (!self.coverage.targets.is_empty()).then(|| self.matching_targets());
         targets
@@ -71,7 +89,7 @@ impl RuleView<'_> {
             Vec::new()
         };
         // No rule acts on the state `up`.
-        let mut targets = overview.other_than_up();
+        let mut targets = self.unwell_hosts();
         targets.extend(&lossy);
         if rule.states.contains(&ReportedState::Maintenance) {
             targets.extend(overview.maintenance.keys());
@@ -85,7 +103,7 @@ impl RuleView<'_> {
         });
         let parents = ParentWindows::of(overview);
         targets.into_iter().filter_map(move |index| {
-            let verdict = overview.verdict(index);
+            let verdict = self.verdicts().of_host(index);
             let (state, is_lossy) = (verdict.state(), lossy.binary_search(&index).is_ok());
             let in_maintenance = overview.maintenance.contains_key(&index);
             Some(Match {
@@ -103,7 +121,7 @@ impl RuleView<'_> {
         let windows = overview.own.live.maintenance.current();
         let parents = ParentWindows::of(overview);
         self.coverage.services.iter().filter_map(move |&index| {
-            let (verdict, service) = (overview.service_verdict(index), fleet.service(index)?);
+            let (verdict, service) = (self.verdicts().of_service(index), fleet.service(index)?);
             let (state, target) = (verdict.state(), service.target);
             // A known dead service stays so when something else fails on its host.
             let mut own = windows
@@ -158,7 +176,11 @@ impl RuleView<'_> {
         };
         // A target that is no longer judged would never be seen to recover.
         let is_covered = self.rule.scope.contains(fleet, known.target) && fleet.judges(known.index);
-        let is_up = known.verdict.state().is_up();
+        // After a reboot, a host answers pings before its services can take traffic.
+        let awaits_services = self.rule.action.policy().steers
+            && matches!(subject, Subject::Target(_))
+            && (self.verdicts()).has_service_in(known.index, &[State::Critical, State::Dead]);
+        let is_up = known.verdict.state().is_up() && !awaits_services;
         let recovery = self
             .coverage
             .groups

@@ -16,6 +16,7 @@ use super::{
 use crate::{
     Action, ActionEvent, ActionRule, Coverage, Orders, Selection,
     decision::{
+        announcements::RuleVerdicts,
         observation::Observation,
         selection::{Candidate, Decision},
     },
@@ -170,7 +171,12 @@ impl VerdictWatch {
         now: Moment,
     ) -> bool {
         let subject = event.subject();
-        let known = overview.find(&subject);
+        let known = RuleVerdicts {
+            rule,
+            overview,
+            now,
+        }
+        .find(&subject);
         if !known.is_some_and(|known| rule.may_begin(&known)) {
             return false;
         }

@@ -6,7 +6,10 @@ use heartprobe_live::{events::Subject, overview::Overview};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::State;
 
-use crate::{ActionEvent, ActionPhase, ActionRule, Orders, ReportedState};
+use crate::{
+    ActionEvent, ActionPhase, ActionRule, Orders, ReportedState,
+    decision::announcements::RuleVerdicts,
+};
 
 /// Adds orders at one moment.
 pub struct OrderWriter<'a> {
@@ -24,6 +27,14 @@ impl<'a> OrderWriter<'a> {
             orders,
             now,
             dropped: 0,
+        }
+    }
+
+    const fn verdicts<'b>(&'b self, overview: &'b Overview<'b>) -> RuleVerdicts<'b> {
+        RuleVerdicts {
+            rule: self.rule,
+            overview,
+            now: self.now,
         }
     }
 
@@ -54,7 +65,7 @@ impl<'a> OrderWriter<'a> {
 
     /// Adds another order if the state of a target that the rule acts on has changed.
     pub fn follow(&mut self, overview: &Overview<'_>, subject: &Subject) {
-        let reason = overview.find(subject).and_then(|known| {
+        let reason = self.verdicts(overview).find(subject).and_then(|known| {
             let in_maintenance = known.maintenance.is_some();
             let reason = self.rule.reason_for(&known);
             reason.filter(|_| !self.rule.waits(in_maintenance))
@@ -75,7 +86,7 @@ impl<'a> OrderWriter<'a> {
         from: Option<State>,
     ) {
         let mut event = ActionEvent::new(&self.rule.name, action, subject, SystemTime::now());
-        if let Some(known) = overview.find(subject) {
+        if let Some(known) = self.verdicts(overview).find(subject) {
             event = event.about(&overview.fleet, known.target);
             event.to = known.verdict.state().into();
             event.cause = known.cause.to_string();

@@ -1,0 +1,129 @@
+//! An announced restart delays pages and commands, but never a load balancer. The verdicts stay
+//! `up` or `critical` during such a restart, so rules that steer traffic derive the verdicts that
+//! would hold without the announcement.
+//!
+//! A host does not leave before a session timeout has passed, even if it misses its signed pings
+//! sooner. The agent answers those pings, and an upgrade of all agents must drain no host.
+
+use std::time::Duration;
+
+use heartprobe_fleet::Probe;
+use heartprobe_live::{
+    events::Subject,
+    overview::{Overview, SubjectReading},
+    verdicts::Verdict,
+};
+use heartprobe_time::Moment;
+use heartprobe_verdicts::{cause::Cause, verdict::State};
+use probe_common::index::{ServiceIndex, TargetIndex};
+
+use crate::ActionRule;
+
+/// The verdicts as one rule sees them.
+#[derive(Clone, Copy)]
+pub struct RuleVerdicts<'a> {
+    pub rule: &'a ActionRule,
+    pub overview: &'a Overview<'a>,
+    pub now: Moment,
+}
+
+impl<'a> RuleVerdicts<'a> {
+    pub fn of_host(self, host: TargetIndex) -> Verdict {
+        self.choose(self.overview.verdict(host), |verdict| {
+            let state = match verdict.state() {
+                State::Up | State::Overloaded => State::Zombie,
+                State::Critical if !is_known_alive(verdict) => State::Dead,
+                _ => return None,
+            };
+            let services = self.overview.fleet.services_of(host);
+            let ends = services.filter_map(|(service, _)| self.session_end(service));
+            let since = ends.chain(self.death_by_probe(host, verdict)).min()?;
+            Some((state, since))
+        })
+    }
+
+    pub fn of_service(self, service: ServiceIndex) -> Verdict {
+        self.choose(self.overview.service_verdict(service), |_| {
+            Some((State::Dead, self.session_end(service)?))
+        })
+    }
+
+    /// Returns what is known of a subject; `None` if it is not configured.
+    pub fn find(self, subject: &Subject) -> Option<SubjectReading<'a>> {
+        let mut known = self.overview.find(subject)?;
+        let verdict = match subject {
+            Subject::Target(_) => self.of_host(known.index),
+            Subject::Service(id) => {
+                let mut services = self.overview.fleet.services_of(known.index);
+                self.of_service(services.find(|(_, own)| own.name == id.service)?.0)
+            }
+        };
+        if verdict.bare_cause() == Cause::RestartAnnounced {
+            (known.verdict, known.cause) = (verdict, Cause::RestartAnnounced);
+        }
+        Some(known)
+    }
+
+    /// Returns whether any service of a host is in one of these states.
+    pub fn has_service_in(self, host: TargetIndex, states: &[State]) -> bool {
+        let mut services = self.overview.fleet.services_of(host);
+        services.any(|(own, _)| states.contains(&self.overview.service_verdict(own).state()))
+    }
+
+    /// Returns the `unannounced` state if it has begun and the rule steers by it.
+    fn choose(
+        self,
+        published: Verdict,
+        unannounced: impl FnOnce(Verdict) -> Option<(State, Moment)>,
+    ) -> Verdict {
+        if self.rule.action.policy().steers
+            && let Some((state, since)) = unannounced(published)
+            && since <= self.now
+            && self.rule.states.contains(&state.into())
+        {
+            return Verdict::new(state, &Cause::RestartAnnounced, since);
+        }
+        published
+    }
+
+    /// Returns when the session of a restarting service would end without the announcement.
+    fn session_end(self, index: ServiceIndex) -> Option<Moment> {
+        let verdict = self.overview.service_verdict(index);
+        if verdict.state() != State::Critical {
+            return None;
+        }
+        let service = self.overview.fleet.service(index)?;
+        // Votes carry no announcement, but little else keeps a service critical for a whole session.
+        let Some(own) = self.overview.service_reading(service) else {
+            return Some(verdict.since() + service.policy.limits(0).timeout);
+        };
+        let mut silent_since = verdict.since();
+        if own.opinion() == State::Critical {
+            own.restart_time().filter(|time| *time > Duration::ZERO)?;
+            // If another process announced the restart, the silence began before the verdict.
+            silent_since = silent_since.min(own.last_beat().unwrap_or(silent_since));
+        }
+        Some(silent_since + own.session_timeout())
+    }
+
+    /// Returns when a restarting host would be dead by a probe that its agent does not answer.
+    fn death_by_probe(self, host: TargetIndex, verdict: Verdict) -> Option<Moment> {
+        let fleet = &self.overview.fleet;
+        let class = fleet.class_of(fleet.target(host)?);
+        let (policy, is_independent) = (class.policy, class.probe != Probe::Heartprobe);
+        (class.pinged && is_independent && verdict.bare_cause() == Cause::RestartAnnounced).then(
+            || {
+                let until_critical = class.time_to_miss(policy.critical_after.into());
+                verdict.since()
+                    + class
+                        .time_to_miss(policy.dead_after)
+                        .saturating_sub(until_critical)
+            },
+        )
+    }
+}
+
+fn is_known_alive(verdict: Verdict) -> bool {
+    let cause = verdict.bare_cause();
+    cause.proves_life() || matches!(cause, Cause::KnownAlive | Cause::ReachableFrom(1.., _))
+}
