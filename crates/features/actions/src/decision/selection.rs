@@ -6,6 +6,9 @@
 //!
 //! A host that has recovered still counts towards `at_most` for `dead_after` pings. After a network
 //! outage, this gives the other hosts time to recover before the rule acts on them.
+//!
+//! A host that is down and in maintenance is left out of `at_most`, unless that holds for its whole
+//! group: the verdicts may be wrong, and an empty load balancer helps no one.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque},
@@ -62,6 +65,15 @@ pub struct Candidate {
     pub is_up: bool,
 }
 
+/// The subjects that maintenance concerns.
+#[derive(Clone, Debug, Default)]
+pub struct Windows {
+    /// The covered subjects that are down in a window, whether they are candidates or not.
+    pub down: HashSet<Subject>,
+    /// The candidates in a window, if the rule acts on `maintenance`.
+    pub matching: HashSet<Subject>,
+}
+
 /// What has changed.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Decision {
@@ -89,6 +101,10 @@ pub struct Selection {
     /// The active subjects that stay although they are not listed, each with its latest group. It
     /// counts towards the limit there.
     absent: HashMap<Subject, Arc<str>>,
+    windows: Windows,
+    /// The active subjects that have matched during a window. Their return is not the end of an
+    /// outage, so they free their places at once.
+    planned: HashSet<Subject>,
     /// The `at_most` under which subjects that are down stay active, even if their group shrinks.
     keeps_down: Option<u8>,
     /// Until when the same candidates would change nothing.
@@ -115,6 +131,11 @@ impl Selection {
     /// Sets the candidates that stay active although they are not listed, with their latest groups.
     pub fn set_absent(&mut self, absent: HashMap<Subject, Arc<str>>) {
         self.absent = absent;
+    }
+
+    /// Sets the subjects that maintenance concerns.
+    pub(crate) fn set_windows(&mut self, windows: Windows) {
+        self.windows = windows;
     }
 
     /// Lets only a lower `at_most` release a subject that is down. A command would otherwise start
@@ -201,8 +222,14 @@ impl Selection {
         let up = candidates.iter().filter(|candidate| candidate.is_up);
         let up: HashSet<Subject> = up.map(|candidate| candidate.subject.clone()).collect();
         let mut matching = self.matching_for(wait, groups, candidates, now);
-        sort_by_rank(&mut matching, |(.., subject)| up.contains(subject).into());
+        sort_by_rank(&mut matching, |(is_new, _, subject)| {
+            // A failed host needs its place more than a healthy one in a window does.
+            let is_planned = self.windows.matching.contains(subject);
+            4 * i128::from(up.contains(subject)) + 2 * i128::from(*is_new) + i128::from(is_planned)
+        });
+        let exempt = self.exempt_by_group(groups);
         let gone = self.active.iter();
+        let gone = gone.filter(|subject| !self.planned.contains(*subject));
         let gone = gone.filter(|subject| !self.matching.contains_key(*subject));
         self.leaving
             .extend(gone.map(|subject| (subject.clone(), now)));
@@ -227,7 +254,9 @@ impl Selection {
             let covered = groups.get(group).copied().unwrap_or_default();
             // While discovery is incomplete, the limit is too low, and must not put a subject back into service.
             let stays = !is_new && (covered.is_incomplete || keeps_down && !up.contains(&subject));
-            if !stays && *taken + others >= limits.limit(covered.members) {
+            let exempt = exempt.get(group).copied().unwrap_or(0);
+            let counts = exempt == 0 || !self.windows.down.contains(&subject);
+            if counts && !stays && *taken + others >= limits.limit(covered.members - exempt) {
                 if !up.contains(&subject) {
                     *decision.over_at_most.entry(group.clone()).or_default() += 1;
                 }
@@ -243,16 +272,32 @@ impl Selection {
                 *kept -= own;
                 decision.started.push(subject.clone());
             }
-            *taken += 1;
+            *taken += usize::from(counts);
             active.insert(subject);
         }
         let ended = self.active.difference(&active);
         decision.ended = ended.cloned().collect();
+        let is_planned =
+            |own: &&Subject| self.planned.contains(*own) || self.windows.matching.contains(*own);
+        self.planned = active.iter().filter(is_planned).cloned().collect();
         self.active = active;
         if !decision.started.is_empty() || !decision.ended.is_empty() {
             self.settled_until = now;
         }
         decision
+    }
+
+    /// Returns how many members of each group are left out of `at_most`.
+    fn exempt_by_group(
+        &self,
+        groups: &HashMap<Arc<str>, GroupCoverage>,
+    ) -> HashMap<Arc<str>, usize> {
+        let mut exempt = HashMap::new();
+        for subject in &self.windows.down {
+            *exempt.entry(subject.target().group.clone()).or_default() += 1;
+        }
+        exempt.retain(|group, count| groups.get(group).is_some_and(|own| *count < own.members));
+        exempt
     }
 
     /// Returns the candidates that have matched for `wait` (ns), each with whether it is new and since when it has matched. Those

@@ -1,14 +1,21 @@
 //! Finds the targets and services that a rule with `trigger: verdicts` may act on.
 
-use heartprobe_fleet::{Fleet, ServiceId};
-use heartprobe_live::{events::Subject, overview::Overview, parent_windows::ParentWindows};
+use heartprobe_fleet::{Fleet, Service, ServiceId};
+use heartprobe_live::{
+    events::Subject, maintenance::MaintenanceWindows, overview::Overview,
+    parent_windows::ParentWindows,
+};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::State;
 use probe_common::index::{ServiceIndex, TargetIndex};
 
 use crate::{
     ActionRule, Coverage, ReportedState,
-    decision::{announcements::RuleVerdicts, observation::Observation, selection::Candidate},
+    decision::{
+        announcements::RuleVerdicts,
+        observation::Observation,
+        selection::{Candidate, Windows},
+    },
 };
 
 /// A subject in a state that the rule acts on. It has no name, so that a poll can find and compare
@@ -25,7 +32,7 @@ pub struct Match {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum SubjectIndex {
+pub enum SubjectIndex {
     Target(TargetIndex),
     Service(ServiceIndex),
 }
@@ -123,16 +130,7 @@ impl RuleView<'_> {
         self.coverage.services.iter().filter_map(move |&index| {
             let (verdict, service) = (self.verdicts().of_service(index), fleet.service(index)?);
             let (state, target) = (verdict.state(), service.target);
-            // A known dead service stays so when something else fails on its host.
-            let mut own = windows
-                .iter()
-                .filter(|window| window.service() == Some(&service.name));
-            let in_maintenance = overview.maintenance.contains_key(&target)
-                || state == State::Dead
-                    && own.any(|window| {
-                        let host = fleet.host_of(service);
-                        host.is_some_and(|host| window.lists(fleet.key_of(host)))
-                    });
+            let in_maintenance = self.is_service_in_maintenance(service, state, &windows);
             Some(Match {
                 index: SubjectIndex::Service(index),
                 reason: self.rule.reason(state, false, in_maintenance)?,
@@ -146,6 +144,67 @@ impl RuleView<'_> {
                 ),
             })
         })
+    }
+
+    fn is_service_in_maintenance(
+        &self,
+        service: &Service,
+        state: State,
+        windows: &MaintenanceWindows,
+    ) -> bool {
+        let fleet = &self.overview.fleet;
+        // A known dead service stays so when something else fails on its host.
+        let mut own = windows
+            .iter()
+            .filter(|window| window.service() == Some(&service.name));
+        self.overview.maintenance.contains_key(&service.target)
+            || state == State::Dead
+                && own.any(|window| {
+                    let host = fleet.host_of(service);
+                    host.is_some_and(|host| window.lists(fleet.key_of(host)))
+                })
+    }
+
+    /// Returns the covered subjects that are down and in maintenance.
+    pub fn down_in_maintenance(&self) -> Vec<SubjectIndex> {
+        let (overview, coverage, verdicts) = (self.overview, self.coverage, self.verdicts());
+        let windows = overview.own.live.maintenance.current();
+        if windows.is_empty() {
+            return Vec::new();
+        }
+        let is_down = |host| match verdicts.of_host(host).state() {
+            State::Dead | State::Zombie => true,
+            // A zombie that is switched off passes through this state.
+            State::Critical => verdicts.has_service_in(host, &[State::Dead]),
+            _ => false,
+        };
+        let hosts = self.unwell_hosts().into_iter().filter(|host| {
+            overview.maintenance.contains_key(host)
+                && coverage.targets.binary_search(host).is_ok()
+                && is_down(*host)
+        });
+        let services = overview
+            .services_other_than_up()
+            .filter(|(index, service)| {
+                coverage.services.binary_search(index).is_ok()
+                    && verdicts.of_service(*index).state() == State::Dead
+                    && self.is_service_in_maintenance(service, State::Dead, &windows)
+            });
+        let services = services.map(|(index, _)| SubjectIndex::Service(index));
+        hosts.map(SubjectIndex::Target).chain(services).collect()
+    }
+
+    /// Names the subjects that maintenance concerns.
+    pub fn windows(&self, down: &[SubjectIndex], matches: &[Match]) -> Windows {
+        let subject = |index: &SubjectIndex| index.subject(&self.overview.fleet);
+        let acts_on_windows = self.rule.states.contains(&ReportedState::Maintenance);
+        let matching = matches
+            .iter()
+            .filter(|own| acts_on_windows && own.in_maintenance);
+        Windows {
+            down: down.iter().filter_map(subject).collect(),
+            matching: matching.filter_map(|own| subject(&own.index)).collect(),
+        }
     }
 
     pub fn candidate(&self, found: &Match) -> Option<Candidate> {

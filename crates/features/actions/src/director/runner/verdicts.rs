@@ -11,7 +11,7 @@ use heartprobe_time::Moment;
 
 use super::{
     absences::Absences,
-    candidates::{Match, RuleView},
+    candidates::{Match, RuleView, SubjectIndex},
 };
 use crate::{
     Action, ActionEvent, ActionRule, Coverage, Orders, Selection,
@@ -27,6 +27,7 @@ struct Inputs {
     wait: Option<u64>,
     matches: Vec<Match>,
     lingering: Vec<Candidate>,
+    down_in_maintenance: Vec<SubjectIndex>,
 }
 
 impl Inputs {
@@ -54,6 +55,7 @@ impl Inputs {
                 wait,
                 matches,
                 lingering,
+                down_in_maintenance: view.down_in_maintenance(),
             },
             candidates,
         )
@@ -64,6 +66,7 @@ impl Inputs {
         self.wait == wait
             && view.matches().eq(self.matches.iter().copied())
             && self.lingering.iter().all(is_same)
+            && self.down_in_maintenance == view.down_in_maintenance()
     }
 }
 
@@ -130,6 +133,8 @@ impl VerdictWatch {
             return None;
         }
         let (inputs, mut candidates) = Inputs::read(&view, wait, &self.selection);
+        let windows = view.windows(&inputs.down_in_maintenance, &inputs.matches);
+        self.selection.set_windows(windows);
         self.inputs = Some(inputs);
         if matches!(rule.action, Action::Command(_)) {
             let held = self.absences.hold(
