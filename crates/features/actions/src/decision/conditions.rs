@@ -15,7 +15,7 @@ use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::State;
 use probe_common::index::TargetIndex;
 
-use super::observation::Observation;
+use super::{observation::Observation, selection::FLAPPING_WAIT};
 use crate::{
     Action, ActionRule, MessageFormat, ReportedState,
     orders::shared_orders::{ReceiverId, TargetOrders},
@@ -61,6 +61,13 @@ impl ActionRule {
     pub(crate) fn may_begin(&self, known: &SubjectReading<'_>) -> bool {
         !self.waits(known.maintenance.is_some())
             && (self.reason_for(known).is_some() || !known.verdict.state().is_up())
+    }
+
+    /// Returns whether the action stays in effect while a flapping subject is up. A command without
+    /// `end` has no lasting effect, and must start again for the next outage, unless `repeat` does so.
+    pub(crate) fn outlasts_flapping(&self) -> bool {
+        !matches!(&self.action, Action::Command(command) if command.end.is_empty())
+            || self.repeat.is_some_and(|repeat| repeat <= FLAPPING_WAIT)
     }
 
     /// Returns whether the verdict on a host, or on its service, is reliable enough for a start.

@@ -18,11 +18,14 @@ use std::{
 
 use heartprobe_live::events::Subject;
 use heartprobe_live::ranking::sort_by_rank;
-use heartprobe_time::Moment;
+use heartprobe_time::{Moment, nanos};
 
 use crate::decision::coverage::GroupCoverage;
 
 const MINUTE: Duration = Duration::from_mins(1);
+
+/// How long a new outage of a flapping subject must last before a command starts again.
+pub const FLAPPING_WAIT: Duration = MINUTE;
 
 /// The limits on how many targets a rule acts on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -105,6 +108,8 @@ pub struct Selection {
     /// The active subjects that have matched during a window. Their return is not the end of an
     /// outage, so they free their places at once.
     planned: HashSet<Subject>,
+    /// The flapping subjects that have been active. Their next start waits for [`FLAPPING_WAIT`].
+    pub(crate) flapping: HashSet<Subject>,
     /// The `at_most` under which subjects that are down stay active, even if their group shrinks.
     keeps_down: Option<u8>,
     /// Until when the same candidates would change nothing.
@@ -312,6 +317,11 @@ impl Selection {
         let mut matching = Vec::new();
         for (subject, since) in self.watch(groups, candidates, now) {
             let is_new = !self.active.contains(&subject);
+            let wait = if self.flapping.contains(&subject) {
+                wait.max(nanos(FLAPPING_WAIT))
+            } else {
+                wait
+            };
             if !is_new || since.is_some_and(|since| now.since(since) >= wait) {
                 matching.push((is_new, since, subject));
             } else if let Some(since) = since {

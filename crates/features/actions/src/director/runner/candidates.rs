@@ -245,7 +245,7 @@ impl RuleView<'_> {
             .groups
             .get(group)
             .map_or(0, |group| group.recovery);
-        (is_covered && (known.is_flapping || !is_up))
+        (is_covered && (known.is_flapping && self.rule.outlasts_flapping() || !is_up))
             .then(|| candidate(is_up && self.now.since(known.verdict.since()) >= recovery))
     }
 }

@@ -6,7 +6,7 @@ use std::{
 };
 
 use heartprobe_fleet::Fleet;
-use heartprobe_live::overview::Overview;
+use heartprobe_live::{events::Subject, overview::Overview};
 use heartprobe_time::Moment;
 
 use super::{
@@ -147,6 +147,13 @@ impl VerdictWatch {
             self.selection.set_absent(held);
             self.selection.keep_down_subjects(rule.limits);
         }
+        let flaps = |subject: &Subject| overview.find(subject).is_some_and(|own| own.is_flapping);
+        if !rule.outlasts_flapping() {
+            let active = self.selection.active().iter().filter(|own| flaps(own));
+            let active: Vec<_> = active.cloned().collect();
+            self.selection.flapping.extend(active);
+        }
+        self.selection.flapping.retain(flaps);
         let groups = &self.coverage.groups;
         let Some(wait) = wait else {
             self.selection.watch(groups, candidates, now);
