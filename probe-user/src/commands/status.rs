@@ -345,7 +345,17 @@ fn other_notes(fleet: &FleetSummary, monitor: &str) -> impl Iterator<Item = Stri
         .cloned()
         .chain(omitted);
     let archive = clusters::archive_problem(fleet);
-    failures.chain(lists).chain(notes).chain(archive)
+    let limits = fleet.features.get("actions_limited");
+    let limits = limits
+        .and_then(|notes| notes.as_array())
+        .into_iter()
+        .flatten();
+    let limits = limits.filter_map(|note| note.as_str().map(str::to_owned));
+    failures
+        .chain(lists)
+        .chain(limits)
+        .chain(notes)
+        .chain(archive)
 }
 
 #[cfg(test)]

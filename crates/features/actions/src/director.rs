@@ -37,6 +37,7 @@ use tokio::{
 
 use crate::{
     Action, ActionRule, ActionRules, ActionStorage, DeliveryError, Trigger, Webhook,
+    api::limits::ReachedLimits,
     decision::{
         observation::Observation,
         parent_returns::ParentReturns,
@@ -321,6 +322,7 @@ impl Director {
         });
         if is_held {
             self.runners.iter_mut().for_each(RuleRunner::pause);
+            self.show_limits();
             self.last_poll = (0, Moment(0));
             self.start_orders(None, now);
             return;
@@ -389,11 +391,18 @@ impl Director {
             self.metrics.show(&rule.name, runner.figures(overview));
             has_new_start |= runner.orders.take_new_start() && runner.server.is_none();
         }
+        self.show_limits();
         // After a kill, the monitor could not end an action that it does not remember.
         if has_new_start {
             self.save();
             self.storage.flush();
         }
+    }
+
+    fn show_limits(&self) {
+        let notes = self.runners.iter().flat_map(RuleRunner::limit_notes);
+        let board = self.options.live.extensions.board::<ReachedLimits>();
+        board.set(notes.cloned().collect());
     }
 
     /// Logs when an operator holds all actions, and when they go on.

@@ -91,7 +91,7 @@ pub struct Decision {
 }
 
 /// The targets and services that a rule acts on.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Selection {
     active: BTreeSet<Subject>,
     /// The recently released subjects, with the time of their release. They count toward `at_most` until all live members have
@@ -159,7 +159,8 @@ impl Selection {
     pub fn take_over(&mut self, subject: Subject, since: Option<Moment>, now: Moment) {
         self.settled_until = Moment(0);
         let Some(since) = since else {
-            if self.active.remove(&subject) {
+            let is_planned = self.planned.remove(&subject);
+            if self.active.remove(&subject) && !is_planned {
                 self.leaving.insert(subject, now);
             }
             return;
@@ -202,6 +203,23 @@ impl Selection {
                 (subject, since)
             });
         watched.collect()
+    }
+
+    /// Watches the candidates on a follower, and returns what its leader presumably decides.
+    pub(crate) fn preview(
+        &mut self,
+        limits: ActionLimits,
+        wait: u64,
+        groups: &HashMap<Arc<str>, GroupCoverage>,
+        candidates: Vec<Candidate>,
+        now: Moment,
+    ) -> Decision {
+        let mut leader = self.clone();
+        let decision = leader.decide(limits, wait, groups, candidates.clone(), now);
+        self.planned.extend(leader.planned);
+        self.planned.retain(|own| self.active.contains(own));
+        self.matching_for(wait, groups, candidates, now);
+        decision
     }
 
     /// Decides at `now` which subjects to act on. A candidate must have matched for `wait` (ns). `groups` describes what the rule

@@ -145,6 +145,7 @@ impl RuleRunner {
     /// Suspends the rule.
     pub fn pause(&mut self) {
         self.verdicts.selection.pause();
+        self.verdicts.limit_notes.clear();
         self.rule_targets.store(None);
     }
 
@@ -178,6 +179,7 @@ impl RuleRunner {
     /// Ends all actions, because the rule was removed.
     pub fn retire(&mut self, overview: &Overview<'_>, now: Moment) {
         self.is_retired = true;
+        self.verdicts.limit_notes.clear();
         self.rule_targets.store(None);
         self.journal.forget(&self.rule, now);
         let started: Vec<_> = self
@@ -232,6 +234,11 @@ impl RuleRunner {
             share,
             rate,
         ]
+    }
+
+    /// Returns a sentence for each of its limits that holds an action back.
+    pub fn limit_notes(&self) -> &[String] {
+        &self.verdicts.limit_notes
     }
 
     /// Decides at `now` which targets to act on. Returns how many orders were dropped because too many wait.

@@ -6,8 +6,9 @@ use std::{
 };
 
 use heartprobe_fleet::Fleet;
+use heartprobe_incidents::text;
 use heartprobe_live::{events::Subject, overview::Overview};
-use heartprobe_time::Moment;
+use heartprobe_time::{Moment, nanos};
 
 use super::{
     absences::Absences,
@@ -83,6 +84,8 @@ pub struct VerdictWatch {
     full: BTreeSet<Arc<str>>,
     /// How many subjects are skipped because of `at_most` and `per_minute`.
     skipped: [usize; 2],
+    /// The same for people. Followers have these too.
+    pub limit_notes: Vec<String>,
 }
 
 impl VerdictWatch {
@@ -156,7 +159,9 @@ impl VerdictWatch {
         self.selection.flapping.retain(flaps);
         let groups = &self.coverage.groups;
         let Some(wait) = wait else {
-            self.selection.watch(groups, candidates, now);
+            let expected =
+                (self.selection).preview(rule.limits, nanos(rule.wait), groups, candidates, now);
+            self.limit_notes = limit_notes(rule, &expected);
             self.full.clear();
             self.skipped = [0; 2];
             return None;
@@ -165,6 +170,7 @@ impl VerdictWatch {
             .selection
             .decide(rule.limits, wait, groups, candidates, now);
         self.warn_of_limit(rule, &decision);
+        self.limit_notes = limit_notes(rule, &decision);
         self.skipped = [
             decision.over_at_most.values().sum(),
             decision.over_per_minute,
@@ -232,4 +238,41 @@ impl VerdictWatch {
         }
         self.full = decision.over_at_most.keys().cloned().collect();
     }
+}
+
+/// Returns a sentence for each limit that holds an action back.
+fn limit_notes(rule: &ActionRule, decision: &Decision) -> Vec<String> {
+    const MAX_GROUPS: usize = 3;
+    let (limits, name) = (rule.limits, &rule.name);
+    let noun = if rule.scope.services.is_empty() {
+        "host"
+    } else {
+        "service"
+    };
+    let dry_run = if rule.dry_run { " (dry run)" } else { "" };
+    let held_back = |count: usize| {
+        let plural = if count == 1 { "" } else { "s" };
+        let count = text::number(count as u32);
+        format!("action {name}{dry_run} is held back for {count} {noun}{plural}")
+    };
+    let mut notes = Vec::new();
+    if !decision.over_at_most.is_empty() {
+        notes.push(format!(
+            "{} of {}: its limit at_most of {}% is reached",
+            held_back(decision.over_at_most.values().sum()),
+            text::names(
+                decision.over_at_most.keys().map(ToString::to_string),
+                MAX_GROUPS
+            ),
+            limits.at_most
+        ));
+    }
+    if decision.over_per_minute > 0 {
+        notes.push(format!(
+            "{}: its limit per_minute of {} is reached",
+            held_back(decision.over_per_minute),
+            limits.per_minute
+        ));
+    }
+    notes
 }
