@@ -3,6 +3,7 @@
 use std::fmt;
 
 use heartprobe_incidents::{IncidentKind, Severity};
+use heartprobe_verdicts::verdict::State;
 
 use crate::{Action, ActionRule, Trigger};
 
@@ -34,11 +35,19 @@ pub fn write(out: &mut impl fmt::Write, rule: &ActionRule) -> fmt::Result {
         } else {
             "service"
         };
-        return writeln!(
+        writeln!(
             out,
             "each covered {subject} in the state {}",
             states.join(" or ")
-        );
+        )?;
+        if rule.wait.is_zero() && rule.states.contains(&State::Dead.into()) {
+            writeln!(
+                out,
+                "  It has no \"for\", so a short network outage or a slow boot starts it for a \
+                 healthy {subject}. If it restarts anything, add for: 1m or more."
+            )?;
+        }
+        return Ok(());
     };
     let names: Vec<_> = severities.iter().map(|own| own.name()).collect();
     let reach = if rule.follows_hosts() {
@@ -102,6 +111,25 @@ const fn causes(kind: IncidentKind) -> &'static [(Severity, &'static str)] {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn command_on_dead_hosts_without_for_is_mentioned() {
+        for (state, seconds, expected) in [
+            (State::Dead, 0, true),
+            (State::Dead, 60, false),
+            (State::Overloaded, 0, false),
+        ] {
+            let rule = ActionRule {
+                trigger: Trigger::Verdicts,
+                states: vec![state.into()],
+                wait: std::time::Duration::from_secs(seconds),
+                ..ActionRule::pager("restart")
+            };
+            let mut text = String::new();
+            write(&mut text, &rule).unwrap();
+            assert_eq!(text.contains("add for: 1m"), expected, "{text}");
+        }
+    }
 
     #[test]
     fn list_depends_on_groups_and_severities() {
