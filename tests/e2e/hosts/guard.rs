@@ -3,12 +3,13 @@
 use std::{path::Path, process::Command};
 
 use heartprobe_tests::{
-    agent::{Agent, RUN, Work, monitor, monitor_with, until_up},
+    agent::{Agent, HOST, RUN, Work, monitor, monitor_with, until_up},
     config::after,
-    daemon::{folder, heartprobe},
+    daemon::{State, folder, heartprobe},
     net::Net,
     process::{Process, poll},
     require_root,
+    service::Service,
 };
 use rustix::process::Signal;
 
@@ -142,4 +143,42 @@ fn job_survives_a_restart_of_the_agent_but_not_of_its_service() {
         "{}",
         job.stderr()
     );
+}
+
+#[test]
+fn job_follows_a_service_that_sends_its_own_heartbeats() {
+    require_root!();
+    let (net, files) = (Net::new(), folder());
+    let daemon = monitor_with(&net, "agent, app", "2s");
+    let agent = Agent::start(&net, "");
+    let app = Service::of(HOST, "app").start(&net.fleet);
+    let expect = |options: &[&str], code, reason: &str| {
+        let arguments = [
+            &["--service", "app"],
+            options,
+            &["--", "sh", "-c", "exit 3"],
+        ]
+        .concat();
+        let output = guard(files.path(), &agent.socket(), &arguments)
+            .output()
+            .unwrap();
+        let said = String::from_utf8(output.stderr).unwrap();
+        assert_eq!(output.status.code(), Some(code), "{said}");
+        assert!(said.contains(reason), "{said}");
+    };
+    until_up(&daemon, &["agent", "app"], &agent);
+    expect(&[], 3, "");
+    expect(&["--kill"], NOT_NOW, "remove --kill");
+
+    app.stop();
+    daemon.until("a zombie", RUN, |scrape| {
+        scrape.state(HOST) == Some(State::Zombie)
+    });
+    expect(&[], NOT_NOW, "says dead");
+    app.resume();
+    until_up(&daemon, &["agent", "app"], &agent);
+    expect(&[], 3, "");
+
+    net.unplug();
+    expect(&[], NOT_NOW, "does not answer");
 }

@@ -3,6 +3,7 @@
 //! One loop sends everything. Each check has its own task, so that it delays neither the others nor the beats.
 
 mod acks;
+mod inquiry;
 mod metrics;
 mod monitor;
 mod reflect;
@@ -169,10 +170,7 @@ impl Agent {
                 () = sleep_until(self.repeat), if self.monitors.iter().any(MonitorLink::has_unanswered) => self.repeat_beats(),
                 Some((service, outcome)) = self.reports.recv() => self.record_check(service, outcome),
                 (message, from) = self.socket.receive() => self.receive_answer(&message, from),
-                question = next_question(self.liveness_socket.as_mut()) => {
-                    let answer = self.liveness(&question.service);
-                    question.answer(answer);
-                }
+                question = next_question(self.liveness_socket.as_mut()) => self.answer(question),
             }
         }
         notify(&[NotifyState::Stopping]);

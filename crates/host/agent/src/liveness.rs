@@ -4,6 +4,7 @@
 //!
 //! ```text
 //! lives 12000             its check passes, and most monitors have its session open, for at least so many ms
+//! up at the monitors      it sends its own heartbeats, and most monitors see it up right now
 //! fails REASON            its check fails
 //! unconfirmed REASON      most monitors may consider it dead, or nothing is known yet
 //! ```
@@ -49,6 +50,8 @@ const QUEUE: i32 = 16;
 pub enum Liveness {
     /// Its check passes, and most monitors have its session open for at least this time.
     Lives(Duration),
+    /// It sends its own heartbeats, and most monitors see it up. That promises nothing for later.
+    UpAtMonitors,
     /// Its check fails, for this reason.
     Fails(String),
     /// Most monitors may consider it dead, or nothing is known yet.
@@ -59,6 +62,7 @@ impl Liveness {
     fn to_line(&self) -> String {
         let (word, rest) = match self {
             Self::Lives(time) => ("lives", &time.as_millis().to_string()),
+            Self::UpAtMonitors => ("up", &"at the monitors".to_owned()),
             Self::Fails(why) => ("fails", why),
             Self::Unconfirmed(why) => ("unconfirmed", why),
         };
@@ -73,6 +77,7 @@ impl Liveness {
                 .ok()
                 .map(Duration::from_millis)
                 .map(Self::Lives),
+            "up" => Some(Self::UpAtMonitors),
             "fails" => Some(Self::Fails(rest.into())),
             "unconfirmed" => Some(Self::Unconfirmed(rest.into())),
             _ => None,
@@ -131,6 +136,14 @@ impl LivenessQuestion {
     pub fn answer(self, answer: Liveness) {
         // The caller may be gone.
         let _ = self.answer.send(answer);
+    }
+
+    /// Answers it later. The work stops with its client, so the limit on clients bounds it.
+    pub async fn answer_with(mut self, answer: impl Future<Output = Liveness>) {
+        tokio::select! {
+            answer = answer => self.answer(answer),
+            () = self.answer.closed() => {}
+        }
     }
 }
 
@@ -235,6 +248,7 @@ mod tests {
         let mut socket = LivenessSocket::open(&path).unwrap();
         for said in [
             Liveness::Lives(Duration::from_millis(1500)),
+            Liveness::UpAtMonitors,
             Liveness::Fails("exited with 1".into()),
             Liveness::Unconfirmed("only 1 of 3 monitors".into()),
         ] {

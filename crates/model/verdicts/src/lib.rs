@@ -18,6 +18,7 @@ pub mod mtu;
 pub mod path;
 pub mod rejection;
 pub mod session;
+pub mod state_query;
 pub mod trace;
 pub mod verdict;
 pub mod witness;

@@ -9,8 +9,10 @@ use heartprobe_os::clock;
 use heartprobe_time::BootTime;
 use tokio::time::Instant;
 
-use super::{Agent, monitor::MonitorLink, service::ServiceWatch, votes::majority};
-use crate::liveness::{Liveness, LivenessSocket};
+use super::{
+    Agent, inquiry::Inquiry, monitor::MonitorLink, service::ServiceWatch, votes::majority,
+};
+use crate::liveness::{Liveness, LivenessQuestion, LivenessSocket};
 
 impl Agent {
     /// Answers local programs at this socket.
@@ -32,15 +34,30 @@ impl Agent {
         });
     }
 
-    /// Returns whether a service lives, or whether all of them do if the name is empty.
-    pub(super) fn liveness(&self, name: &str) -> Liveness {
+    /// Answers a local program. A service that the agent lacks may send its own heartbeats.
+    pub(super) fn answer(&self, question: LivenessQuestion) {
+        let name = &question.service;
         let services = self.services.iter();
         let asked: Vec<_> = services
-            .filter(|service| name.is_empty() || service.name == name)
+            .filter(|service| name.is_empty() || service.name == *name)
             .collect();
-        if asked.is_empty() {
-            return Liveness::Unconfirmed(format!("the agent has no service named {name}"));
+        if !asked.is_empty() {
+            return question.answer(self.liveness(&asked));
         }
+        let monitors = self.monitors.iter();
+        let inquiry = Inquiry {
+            host: self.host.clone(),
+            service: name.clone(),
+            keys: self.socket.keys,
+            monitors: monitors
+                .map(|own| (own.name().to_owned(), own.address()))
+                .collect(),
+        };
+        tokio::spawn(question.answer_with(inquiry.run()));
+    }
+
+    /// Returns whether all of these services live.
+    fn liveness(&self, asked: &[&ServiceWatch]) -> Liveness {
         let now = clock::boot_time();
         let failure = asked
             .iter()

@@ -29,7 +29,8 @@ const ASK_AGAIN: [Duration; 2] = [Duration::from_millis(10), Duration::from_secs
   heartprobe guard --service postgres --kill -- /usr/local/bin/nightly-report
   heartprobe guard && echo all services of this host live")]
 pub struct GuardArgs {
-    /// Name of the service in the agent's configuration [default: all of its services]
+    /// A service that the agent checks, or that sends its own heartbeats [default: all that the
+    /// agent checks]
     #[arg(
         long,
         value_name = "NAME",
@@ -61,10 +62,9 @@ impl GuardArgs {
         let runtime = runtime()?;
         let lives_for = match runtime.block_on(ask(&self.socket, &self.service)) {
             Liveness::Lives(time) => time,
-            Liveness::Fails(why) | Liveness::Unconfirmed(why) => {
-                log::fatal(&format!("heartprobe: not run: {why}"));
-                return Ok(ExitCode::from(NOT_NOW));
-            }
+            Liveness::UpAtMonitors if self.kill => return Ok(not_run(&self.cannot_kill())),
+            Liveness::UpAtMonitors => Duration::ZERO,
+            Liveness::Fails(why) | Liveness::Unconfirmed(why) => return Ok(not_run(&why)),
         };
         let Some((program, arguments)) = self.command.split_first() else {
             return Ok(ExitCode::SUCCESS);
@@ -77,6 +77,15 @@ impl GuardArgs {
         let mut job = std::process::Command::new(program);
         let error = job.args(arguments).exec();
         Ok(not_started(&job, &error).into())
+    }
+
+    /// The monitors would learn of such a service's failure first, and could fail over.
+    fn cannot_kill(&self) -> String {
+        format!(
+            "{} sends its own heartbeats, so --kill cannot stop the job before a failover; remove \
+             --kill, or let the agent check this service instead",
+            self.service
+        )
     }
 
     /// Runs the job until it exits or the service dies. The service is known to be alive for `lives_for`.
@@ -104,11 +113,17 @@ impl GuardArgs {
             let now = clock::boot_time();
             match ask(&self.socket, &self.service).await {
                 Liveness::Lives(time) => (asked, lives_for) = (now, time),
+                Liveness::UpAtMonitors => return self.cannot_kill(),
                 Liveness::Unconfirmed(_) if clock::boot_time().since(asked) < lives_for => {}
                 Liveness::Fails(why) | Liveness::Unconfirmed(why) => return why,
             }
         }
     }
+}
+
+fn not_run(why: &str) -> ExitCode {
+    log::fatal(&format!("heartprobe: not run: {why}"));
+    ExitCode::from(NOT_NOW)
 }
 
 /// Returns when to ask again, given that the last answer is valid for `left`. One unanswered query must not end the job.

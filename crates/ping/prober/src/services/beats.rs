@@ -11,7 +11,7 @@ use std::{net::IpAddr, sync::Arc};
 use heartprobe_fleet::{Adopted, BeatsFrom, Part};
 use heartprobe_rows::{engine::Arrival, sessions::Sessions};
 use heartprobe_time::Moment;
-use heartprobe_verdicts::verdict::State;
+use heartprobe_verdicts::{state_query, verdict::State};
 use probe_common::{
     beat::{Beat, BeatFate},
     index::{ServiceIndex, TargetIndex},
@@ -79,7 +79,11 @@ impl Services {
             sessions.remember(number, &known.memory);
         }
         let row = number.map(|number| sessions.row(rows, number));
-        (fate, self.answer(beat.message(), fate, number.zip(row)))
+        let mut answer = self.answer(beat.message(), fate, number.zip(row));
+        if let Some(number) = number.filter(|_| is_query) {
+            answer = answer.map(|own| state_query::with_state(own, sessions.state(number)));
+        }
+        (fate, answer)
     }
 
     /// Returns the answer to a beat, if its sender asked for one.
