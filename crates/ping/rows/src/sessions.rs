@@ -45,6 +45,7 @@ pub struct Sessions {
 struct SessionEntry {
     state: AtomicU8,
     is_named: AtomicBool,
+    died_with_namesake: AtomicBool,
     key: SharedKeyId,
     /// Lost beats, known by gaps in their sequence.
     lost: AtomicU32,
@@ -253,7 +254,17 @@ impl Sessions {
 
     /// Stores the new state of a service. Only for the prober.
     pub fn set_state(&self, service: ServiceIndex, state: State) {
-        self.entries[service].state.store(state as u8, Relaxed);
+        let entry = &self.entries[service];
+        if [self.state(service), state] == [State::Unknown, State::Dead] {
+            let was_ambiguous = entry.ambiguous_until.load(Relaxed) != 0;
+            entry.died_with_namesake.store(was_ambiguous, Relaxed);
+        }
+        entry.state.store(state as u8, Relaxed);
+    }
+
+    /// Returns whether a service was `unknown` beside a namesake's beats, and died when they stopped.
+    pub fn died_with_namesake(&self, service: ServiceIndex) -> bool {
+        self.entries[service].died_with_namesake.load(Relaxed)
     }
 
     /// Stores how many beats of a service are lost; the count never decreases. Only for the prober.
@@ -270,6 +281,7 @@ impl Sessions {
     pub fn clear(&self, service: ServiceIndex) {
         let entry = &self.entries[service];
         entry.state.store(State::Pending as u8, Relaxed);
+        entry.died_with_namesake.store(false, Relaxed);
         self.set_named(service, false);
         self.set_silence(service, None, Moment(0));
         for count in [&entry.lost, &entry.restarts] {

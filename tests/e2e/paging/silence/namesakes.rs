@@ -355,3 +355,48 @@ fn page_of_a_second_address_resolves_only_by_its_boot_and_hides_no_second_outage
         }
     }
 }
+
+#[test]
+fn command_for_a_second_address_runs_for_each_outage_without_signed_pings() {
+    require_root!();
+    for settings in ["probe: icmp", "pings: off"] {
+        let (net, files) = (Net::new(), folder());
+        list(files.path(), "front", &[("sql-1", "198.19.0.1")]);
+        list(files.path(), "back", &[("sql-1", "198.19.0.2")]);
+        let settings = format!("services: [agent], {settings}");
+        let groups = ["front", "back"]
+            .map(|name| group(name, &settings))
+            .concat();
+        let log = files.path().join("commands");
+        let note = format!("[sh, -c, 'echo $HEARTPROBE_ACTION >> {}']", log.display());
+        let config = format!(
+            "{DEFAULTS}incidents: {{resolve_after: 1s}}
+actions: [{{name: note, trigger: incidents, groups: [back], severities: [critical],
+           command: {{start: {note}, end: {note}}}}}]
+groups:\n{groups}"
+        );
+        let agent = Service::of("sql-1", "agent")
+            .from("198.19.0.1")
+            .start(&net.fleet);
+        let daemon = Daemon::run_in(files, &net.monitor, &config);
+        daemon.until("the second entry is unknown", WITHIN, |scrape| {
+            scrape.sum("heartprobe_services", &[("state", "unknown")]) == 1
+        });
+        let mut expected = String::new();
+        for action in ["start\n", "end\n", "start\n", "end\n"] {
+            if action == "start\n" {
+                agent.stop();
+            } else {
+                agent.resume();
+            }
+            expected += action;
+            let ran = || fs::read_to_string(&log).unwrap_or_default();
+            assert!(
+                eventually(WITHIN, || ran() == expected),
+                "{}{}",
+                ran(),
+                daemon.log()
+            );
+        }
+    }
+}

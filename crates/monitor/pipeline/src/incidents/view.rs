@@ -341,7 +341,10 @@ impl FleetView for LiveView<'_> {
     fn is_in_doubt(&self, host: TargetIndex, service: Option<&str>) -> bool {
         match service {
             Some(name) => self.lacks_verdict(host, name),
-            None => self.overview.verdict(host).state() == State::Unknown,
+            None => {
+                self.overview.verdict(host).state() == State::Unknown
+                    && !self.is_second_address(host)
+            }
         }
     }
 

@@ -34,7 +34,18 @@ impl LiveView<'_> {
         })
     }
 
+    /// Returns whether a host without pings is only another address of a host that is up.
+    pub(super) fn is_second_address(&self, host: TargetIndex) -> bool {
+        self.overview
+            .reading(host)
+            .is_some_and(|own| !own.class.pinged)
+            && self
+                .services(host)
+                .all(|(_, own)| self.is_up_at_another_address(own))
+    }
+
     /// Returns whether a namesake has this service up, under the boot of this host's own pongs.
+    /// Without that boot, the namesake's return ends only an outage that its silence began.
     /// Containers share a boot too, so a service that has had its own sender must return itself.
     fn is_up_at_another_address(&self, service: &Service) -> bool {
         // Rows are numbered by this monitor's own part of the fleet.
@@ -49,17 +60,19 @@ impl LiveView<'_> {
         };
         let boot = rows[host.index].boot();
         let knows_boot = host.class.pinged && host.answers() && boot != 0;
-        let is_unheard = service_on(host.index).is_some_and(|own| {
-            sessions.state(own) == State::Unknown && sessions.memory(own).is_none()
+        let may_be_alias = service_on(host.index).is_some_and(|own| {
+            sessions.state(own) == State::Unknown
+                && sessions.memory(own).is_none()
+                && (knows_boot || sessions.died_with_namesake(own))
         });
-        if !knows_boot || !is_unheard {
+        if !may_be_alias {
             return false;
         }
         let namesakes = fleet.named(&host.target.label().to_string());
-        namesakes
-            .into_iter()
-            .filter_map(service_on)
-            .any(|other| sessions.state(other).is_up() && sessions.row(rows, other).boot() == boot)
+        namesakes.into_iter().filter_map(service_on).any(|other| {
+            sessions.state(other).is_up()
+                && (!knows_boot || sessions.row(rows, other).boot() == boot)
+        })
     }
 
     fn is_excused(&self, service: &Service) -> bool {
