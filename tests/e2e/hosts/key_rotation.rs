@@ -1,15 +1,17 @@
-//! The monitor shows who still uses the previous key.
+//! The monitor shows who still uses the previous key, or a wrong one.
 
 use std::fs;
 
 use heartprobe_tests::{
-    agent::{HOST, MONITOR, RUN},
+    agent::{Agent, HOST, MONITOR, RUN},
     daemon::{Daemon, State, folder, heartprobe},
     net::Net,
     process::Process,
     require_root,
 };
 use rustix::process::Signal;
+
+use crate::paging::silence::Pager;
 
 const SENDERS: &str = "heartprobe_previous_key_senders";
 
@@ -74,4 +76,38 @@ fn senders_with_the_previous_key_are_counted_and_named() {
     run_job("new");
     expect(0, "no sender");
     assert_eq!(daemon.scrape().changes_to("dead"), 0);
+}
+
+#[test]
+fn page_and_cause_name_the_invalid_signatures_of_a_wrong_key() {
+    const SILENT: &str = "198.18.64.1";
+    require_root!();
+    for settings in ["probe: heartprobe", "probe: icmp", "pings: off"] {
+        let (net, files) = (Net::new(), folder());
+        fs::write(files.path().join("key"), "1".repeat(32)).unwrap();
+        let config = |targets: &str| {
+            format!(
+                "keys: {{current: key}}
+defaults: {{interval: 500ms, timeout: 450ms, session_timeout: 2s}}
+actions: [{{name: pager, trigger: incidents, webhook: {{url: 'http://127.0.0.1:9080/'}}}}]
+groups: [{{name: web, services: [agent, app], {settings}, targets: [{targets}]}}]\n"
+            )
+        };
+        let (_agent, pager) = (Agent::start(&net, ""), Pager::start(&[&net.monitor]));
+        let daemon = Daemon::run_in(files, &net.monitor, &config(HOST));
+        pager.until(&["start critical", "invalid signature"]);
+
+        daemon.reload(&config(&format!("{HOST}, {SILENT}")));
+        daemon.until("another host is dead", RUN, |own| {
+            own.state(SILENT) == Some(State::Dead)
+        });
+        for (host, mentions) in [(HOST, 1), (SILENT, 0)] {
+            let cause = daemon.json(&format!("targets/web/{host}"))["cause"].to_string();
+            assert_eq!(
+                cause.matches("invalid signature").count(),
+                mentions,
+                "{cause}"
+            );
+        }
+    }
 }

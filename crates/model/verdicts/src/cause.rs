@@ -77,6 +77,8 @@ pub enum Cause {
     Removed,
     /// Maintenance begins or ends. Holds the description. This cause appears only in events, never in a verdict.
     Maintenance(Arc<str>),
+    /// Another cause, while heartbeats of the host arrive with an invalid signature.
+    WrongKey(Arc<Self>),
     /// Another cause, and where the path to the host ends.
     Traced(Arc<(Self, PathEnd)>),
 }
@@ -88,6 +90,17 @@ impl Cause {
     const KIND_BITS: u32 = 5;
     /// The largest figure.
     const MOST: u32 = (1 << (Self::BITS - Self::KIND_BITS)) - 1;
+
+    /// What [`Cause::WrongKey`] adds to a cause.
+    pub const WRONG_KEY: &str = "heartbeats arrive with an invalid signature";
+
+    /// Returns whether the cause includes [`Cause::WrongKey`].
+    pub fn has_wrong_key(&self) -> bool {
+        match self {
+            Self::Traced(traced) => traced.0.has_wrong_key(),
+            cause => matches!(cause, Self::WrongKey(_)),
+        }
+    }
 
     /// Returns whether the cause shows that a target is alive although it does not answer this monitor.
     pub const fn proves_life(&self) -> bool {
@@ -141,6 +154,7 @@ impl Cause {
             Self::Renamed => (26, 0),
             Self::MassFailure(_) => (27, 0),
             Self::Failed(ref failed) => (28, failed.failure.to_number().into()),
+            Self::WrongKey(ref cause) => return cause.to_bits(),
             Self::Traced(ref traced) => return traced.0.to_bits(),
         };
         u64::from(figure.min(Self::MOST)) << Self::KIND_BITS | cause
@@ -268,6 +282,7 @@ impl fmt::Display for Cause {
             }
             Self::MassFailure(text) | Self::Maintenance(text) => f.write_str(text),
             Self::Removed => f.write_str("no longer configured"),
+            Self::WrongKey(cause) => write!(f, "{cause}; {}", Self::WRONG_KEY),
             Self::Traced(traced) => write!(f, "{}; {}", traced.0, traced.1),
         }
     }

@@ -10,6 +10,7 @@ use heartprobe_rows::{
     path_quality::MtuStatus,
     paths::WorstPath,
     recent_pings::{OverdueReplies, PingResult},
+    wrong_keys::ClaimedSender,
 };
 use heartprobe_time::Moment;
 use heartprobe_verdicts::{
@@ -280,7 +281,33 @@ impl<'a> TargetReading<'a> {
             .live
             .published
             .causes
-            .complete(self.index, cause)
+            .complete(self.index, self.with_wrong_key(cause))
+    }
+
+    /// Adds invalid signatures to a cause that they can explain.
+    fn with_wrong_key(&self, cause: Cause) -> Cause {
+        let needs_key = match cause {
+            Cause::Missed(_) => self.class.probe == Probe::Heartprobe,
+            Cause::ReachableFrom(0, _)
+            | Cause::ServiceSilent(_)
+            | Cause::HostSilent(_)
+            | Cause::RestartAnnounced => true,
+            _ => false,
+        };
+        let names = (self.services()).map(|own| ClaimedSender::Name(own.service.identity[0]));
+        let address = self
+            .target
+            .address
+            .map(|at| ClaimedSender::Address(at.ip()));
+        let is_wrong = |sender| {
+            self.observed()
+                .wrong_keys
+                .contains(sender, self.snapshot.at)
+        };
+        if needs_key && names.take(1).chain(address).any(is_wrong) {
+            return Cause::WrongKey(cause.into());
+        }
+        cause
     }
 
     /// Returns what this monitor alone thinks of it.

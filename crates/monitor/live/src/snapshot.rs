@@ -97,7 +97,7 @@ pub struct Snapshot<'a> {
     /// The fleet.
     pub fleet: Arc<Fleet>,
     /// When it was taken.
-    at: Moment,
+    pub(super) at: Moment,
     /// Since when monitors disagree about targets.
     pub(super) disputes: HashMap<TargetIndex, Moment>,
     /// The rows of the flapping targets and services.

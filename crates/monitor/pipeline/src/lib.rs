@@ -123,7 +123,8 @@ impl Monitor {
             let first = ping_options.first_port;
             let sockets = SocketEngine::open(first, probers, counters.clone(), metrics.clone())
                 .context("opening the sockets that pings leave by")?;
-            let beats = beat_options.open(counters.clone(), metrics.clone())?;
+            let wrong_keys = live.observed.wrong_keys.clone();
+            let beats = beat_options.open(counters.clone(), metrics.clone(), wrong_keys)?;
             ports.first = sockets.ports();
             ports.beats = beats.as_ref().map(BeatSockets::port).transpose()?.flatten();
             let connections =

@@ -7,7 +7,7 @@ use heartprobe_engine::BeatSockets;
 use heartprobe_fleet::UnknownServices;
 use heartprobe_kernel::Pages;
 use heartprobe_metrics::MonitorMetrics;
-use heartprobe_rows::received::ReceiveCounters;
+use heartprobe_rows::{received::ReceiveCounters, wrong_keys::WrongKeys};
 
 /// How pings leave.
 #[derive(Clone, Debug, Default)]
@@ -40,8 +40,9 @@ impl BeatOptions {
         &self,
         counters: Arc<ReceiveCounters>,
         metrics: Arc<MonitorMetrics>,
+        wrong_keys: Arc<WrongKeys>,
     ) -> anyhow::Result<Option<BeatSockets>> {
-        match BeatSockets::open(self.port, counters, metrics) {
+        match BeatSockets::open(self.port, counters, metrics, wrong_keys) {
             Ok(sockets) => Ok(Some(sockets)),
             Err(error) if self.needed => Err(error).with_context(|| {
                 format!(

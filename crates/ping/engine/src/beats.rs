@@ -23,6 +23,7 @@ use heartprobe_rows::{
     engine::{Arrival, BeatHandler},
     key_id::KeyId,
     received::ReceiveCounters,
+    wrong_keys::{ClaimedSender, WrongKeys},
 };
 use probe_common::{
     beat::{Beat, BeatFate},
@@ -47,6 +48,7 @@ pub struct BeatSockets {
     counters: Arc<ReceiveCounters>,
     metrics: Arc<MonitorMetrics>,
     forged: LogLimit<()>,
+    wrong_keys: Arc<WrongKeys>,
 }
 
 struct BeatChannel {
@@ -63,6 +65,7 @@ impl BeatSockets {
         port: u16,
         counters: Arc<ReceiveCounters>,
         metrics: Arc<MonitorMetrics>,
+        wrong_keys: Arc<WrongKeys>,
     ) -> io::Result<Self> {
         let v4 = socket((Ipv4Addr::UNSPECIFIED, port).into())?;
         let port = v4.local_addr()?.port();
@@ -83,6 +86,7 @@ impl BeatSockets {
             counters,
             metrics,
             forged: LogLimit::default(),
+            wrong_keys,
         })
     }
 
@@ -147,12 +151,8 @@ impl BeatSockets {
                         fate
                     }
                 };
-                if has_wrong_tag && forged.count((), datagram.received).is_some() {
-                    tracing::warn!(
-                        source = %datagram.source.ip().to_canonical(),
-                        "beats from {} have an invalid signature: the key there is neither the current nor the previous one of this monitor",
-                        datagram.source.ip().to_canonical()
-                    );
+                if has_wrong_tag {
+                    report_wrong_key(datagram, &self.wrong_keys, forged);
                 }
                 counters.count_beat(fate);
             })?;
@@ -172,6 +172,22 @@ fn verify(datagram: &ReceivedDatagram<'_>, keys: &[Key; 2]) -> Result<(Packet, B
     let packet = Packet::from_bytes(datagram.bytes).map_err(|_| BeatFate::Malformed)?;
     let beat = Beat::verify(&packet, keys)?;
     Ok((packet, beat))
+}
+
+fn report_wrong_key(datagram: &ReceivedDatagram<'_>, senders: &WrongKeys, log: &mut LogLimit<()>) {
+    let (source, now) = (datagram.source.ip().to_canonical(), datagram.received);
+    senders.add(ClaimedSender::Address(source), now);
+    if let Ok(packet) = Packet::from_bytes(datagram.bytes)
+        && let Ok(beat) = packet.message()
+    {
+        senders.add(ClaimedSender::Name(beat.received), now);
+    }
+    if log.count((), now).is_some() {
+        tracing::warn!(
+            %source,
+            "beats from {source} have an invalid signature: the key there is neither the current nor the previous one of this monitor",
+        );
+    }
 }
 
 fn socket(address: SocketAddr) -> io::Result<Socket> {

@@ -24,6 +24,7 @@ pub mod sessions;
 pub mod table;
 pub mod target_bitmap;
 pub mod targets;
+pub mod wrong_keys;
 pub mod zeroed;
 
 pub use self::observed::{BeatReceiver, Observed, PingListener, Sightings};

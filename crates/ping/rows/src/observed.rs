@@ -26,6 +26,7 @@ use crate::{
     sessions::Sessions,
     table::Table,
     targets::TargetStates,
+    wrong_keys::WrongKeys,
 };
 
 /// For each target that is not `up`, by its key: when another host last reached it, and that host's name.
@@ -79,6 +80,8 @@ pub struct Observed {
     pub sightings: ArcSwapOption<Sightings>,
     /// When this run resumed the saved sessions, if the monitor had been stopped for long.
     pub long_stop: OnceLock<Moment>,
+    /// The senders of heartbeats with an invalid signature.
+    pub wrong_keys: Arc<WrongKeys>,
     /// Gets each beat before the services do.
     pub beat_receiver: OnceLock<Arc<dyn BeatReceiver>>,
     /// Gets each scheduled ping.
@@ -100,6 +103,7 @@ impl Observed {
             neighbours: SharedNeighbours::default(),
             last_answered: AtomicU64::new(0),
             sightings: ArcSwapOption::empty(),
+            wrong_keys: Arc::default(),
             beat_receiver: OnceLock::new(),
             ping_listener: OnceLock::new(),
             long_stop: OnceLock::new(),

@@ -91,7 +91,7 @@ pub fn headline(facts: &Facts<'_>, decision: &Decision) -> Headline {
         service,
         total,
         count,
-        cause: cause.unwrap_or_else(|| cause_with_services(facts, decision, total)),
+        cause: cause.unwrap_or_else(|| full_cause(facts, decision, total)),
         labels,
         pattern,
         rule: *rule,
@@ -144,6 +144,16 @@ fn replaced(facts: &Facts<'_>, decision: &Decision) -> u32 {
     new.take(decision.removed.len()).count() as u32
 }
 
+fn full_cause(facts: &Facts<'_>, decision: &Decision, total: u32) -> String {
+    let cause = cause_with_services(facts, decision, total);
+    if cause.contains(Cause::WRONG_KEY) || !most_have(facts, &decision.hosts, Cause::has_wrong_key)
+    {
+        return cause;
+    }
+    let separator = if cause.is_empty() { "" } else { "; " };
+    format!("{cause}{separator}{}", Cause::WRONG_KEY)
+}
+
 fn cause_with_services(facts: &Facts<'_>, decision: &Decision, total: u32) -> String {
     let cause = cause(facts, decision, total).unwrap_or_default();
     let owed = decision
@@ -173,11 +183,19 @@ fn cause_with_services(facts: &Facts<'_>, decision: &Decision, total: u32) -> St
 
 /// Returns whether most of these hosts are down only because their replies are too slow.
 fn reply_too_late(facts: &Facts<'_>, hosts: &[TargetIndex]) -> bool {
+    most_have(facts, hosts, |cause| {
+        matches!(cause, Cause::RepliesOverdue(_))
+    })
+}
+
+/// Returns whether the causes of most of these hosts pass a test.
+fn most_have(facts: &Facts<'_>, hosts: &[TargetIndex], test: fn(&Cause) -> bool) -> bool {
     const SAMPLES: usize = 100;
     let sample = hosts.iter().step_by(hosts.len() / SAMPLES + 1);
-    let causes = sample.clone().map(|&host| facts.step.view.cause(host));
-    let overdue = causes.filter(|cause| matches!(cause, Some(Cause::RepliesOverdue(_))));
-    2 * overdue.count() > sample.len()
+    let causes = sample
+        .clone()
+        .filter_map(|&host| facts.step.view.cause(host));
+    2 * causes.filter(test).count() > sample.len()
 }
 
 fn cause(facts: &Facts<'_>, decision: &Decision, total: u32) -> Option<String> {

@@ -32,6 +32,9 @@ pub(super) fn choose(
         Pattern::Outage | Pattern::Monitors => {}
     }
     let step = match (headline.kind, &headline.scope) {
+        _ if headline.cause.contains(Cause::WRONG_KEY) => {
+            "The agent probably has another key than the monitor. On both machines, compare: sha256sum /etc/heartprobe/key"
+        }
         (IncidentKind::Down, _) if headline.short_group().is_some() => {
             "Check that the inventory lists enough hosts for this group, and then the hosts that are not up. If the group \
              has shrunk on purpose, set a lower min_up."
