@@ -1,5 +1,7 @@
 //! When one rule starts and ends its action.
 
+mod serving;
+
 use std::time::SystemTime;
 
 use heartprobe_fleet::{Class, Fleet, Group, Name, Target};
