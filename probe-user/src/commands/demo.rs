@@ -10,6 +10,7 @@ mod network;
 #[cfg(test)]
 mod picture;
 mod plain;
+mod remedies;
 mod story;
 
 use std::{
@@ -49,7 +50,8 @@ use super::{
 ///
 /// Runs the real monitor with temporary storage, and serves its web UI and metrics. The hosts get a
 /// signed UDP ping every second. Within two minutes a rack fails, a site is rerouted, a host
-/// reboots, a service hangs, a host is overloaded, a rack is cut off, and a backup fails.
+/// reboots, a service hangs and is restarted, a host is overloaded, a rack is cut off, and a backup
+/// fails.
 ///
 /// As root, eBPF times the replies on a private veth pair. Otherwise sockets do, on loopback
 /// addresses. No packet leaves the machine. Press ? for the keys, and q to quit.
@@ -127,7 +129,7 @@ struct Demo {
 impl Demo {
     fn start(listener: TcpListener) -> anyhow::Result<Self> {
         let storage = StorageFolder::temporary()?;
-        let (story, key) = (Arc::<Story>::default(), rand::random());
+        let (story, key) = (Arc::new(Story::new(storage.path.clone())), rand::random());
         let network = DemoNetwork::create();
         let (socket, addresses) = network.open().context("opening the hosts' UDP socket")?;
         let config = config::write_config(&storage.path, &addresses, key)

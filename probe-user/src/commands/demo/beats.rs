@@ -30,7 +30,7 @@ impl Beats {
         self.seq += 1;
         let (seq, service, now) = (self.seq, identity("postgres"), clock::monotonic().0);
         let beats = Host::all(DB)
-            .filter(|&host| scene != Scene::ServiceHangs(host))
+            .filter(|&host| !scene.hangs(host))
             .map(|host| {
                 (
                     host,

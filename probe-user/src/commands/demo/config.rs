@@ -12,6 +12,7 @@ use heartprobe_yaml::keys;
 use super::{
     fleet::{GROUPS, Host},
     network::Addresses,
+    remedies,
 };
 
 /// Writes the key and the configuration into a folder, and returns the configuration's path.
@@ -41,6 +42,8 @@ pub fn write_config(folder: &Path, addresses: &Addresses, key: [u8; 16]) -> io::
         });
         config = config.replace(&format!("${group}"), &targets.collect::<String>());
     }
+    let config = config.replace("$folder", &serde_json::to_string(folder)?);
+    fs::write(folder.join("drained.j2"), remedies::DRAINED_TEMPLATE)?;
     let file = folder.join("heartprobe.yml");
     fs::write(&file, config)?;
     Ok(file)

@@ -12,6 +12,17 @@ incidents:
   slow_rise: 120ms        # use 20ms for real hosts, which do not wait for this machine
   slow_margin: 500ms      # the hosts share the CPUs with whatever else runs here
 
+actions:                  # remedies.rs reads what these rules leave in the folder
+  - name: drain
+    groups: [db]
+    states: [zombie]
+    file: {path: drained, template: drained.j2}
+  - name: restart
+    groups: [db]
+    states: [zombie]
+    for: 6s
+    command: {start: [/bin/sh, -c, 'echo "$HEARTPROBE_TARGET" >"$0/restarted"', $folder]}
+
 defaults:
   port: $ping_port
   interval: 1s

@@ -3,11 +3,15 @@
 use std::{
     fmt,
     ops::{Range, RangeInclusive},
+    path::PathBuf,
     sync::OnceLock,
     time::Instant,
 };
 
-use super::fleet::{CACHE, DB, Host, RACKS, REROUTED_SITE, SLOW_RACK, WEB};
+use super::{
+    fleet::{CACHE, DB, Host, RACKS, REROUTED_SITE, SLOW_RACK, WEB},
+    remedies::Remedy,
+};
 
 /// The length of the story in seconds.
 const ROUND: u64 = 150;
@@ -23,7 +27,7 @@ pub enum Scene {
     RackBack(u8),
     Reroute,
     Reboot(Host),
-    ServiceHangs(Host),
+    ServiceHangs(Host, Remedy),
     Overload(Host),
     Partition(u8),
     BackupFails,
@@ -31,16 +35,29 @@ pub enum Scene {
 }
 
 /// The story's clock, which stands still until [`Story::begin`].
-#[derive(Debug, Default)]
-pub struct Story(OnceLock<Instant>);
+#[derive(Debug)]
+pub struct Story {
+    begun: OnceLock<Instant>,
+    /// Where the monitor's rules write their files.
+    folder: PathBuf,
+}
 
 impl Story {
+    pub const fn new(folder: PathBuf) -> Self {
+        Self {
+            begun: OnceLock::new(),
+            folder,
+        }
+    }
+
     pub fn begin(&self) {
-        self.0.get_or_init(Instant::now);
+        self.begun.get_or_init(Instant::now);
     }
 
     pub fn seconds(&self) -> u64 {
-        self.0.get().map_or(0, |begin| begin.elapsed().as_secs())
+        self.begun
+            .get()
+            .map_or(0, |begin| begin.elapsed().as_secs())
     }
 
     pub fn is_rerouted(&self) -> bool {
@@ -48,7 +65,12 @@ impl Story {
     }
 
     pub fn scene(&self) -> Scene {
-        Scene::at(self.seconds())
+        match Scene::at(self.seconds()) {
+            Scene::ServiceHangs(host, _) => {
+                Scene::ServiceHangs(host, Remedy::read(&self.folder, host))
+            }
+            scene => scene,
+        }
     }
 }
 
@@ -67,7 +89,7 @@ impl Scene {
             // Only once, because a reboot in every round would add up to a rolling restart.
             48..60 if seconds < ROUND => Self::Reboot(host(12, WEB)),
             32..60 => Self::Reroute,
-            60..76 => Self::ServiceHangs(host(17, DB)),
+            60..76 => Self::ServiceHangs(host(17, DB), Remedy::Pending),
             76..91 => Self::Overload(host(2, CACHE)),
             91..113 => Self::Partition(rack(22)),
             113..128 => Self::BackupFails,
@@ -77,6 +99,10 @@ impl Scene {
 
     pub fn is_down(self, host: Host) -> bool {
         self == Self::RackDown(host.rack) || self == Self::Reboot(host)
+    }
+
+    pub fn hangs(self, host: Host) -> bool {
+        matches!(self, Self::ServiceHangs(own, remedy) if own == host && remedy != Remedy::Restarted)
     }
 
     /// Returns whether a ping from one host gets a reply from another.
@@ -109,9 +135,17 @@ impl fmt::Display for Scene {
                 f,
                 "{host} reboots. It has five minutes to come back, so nobody is paged."
             ),
-            Self::ServiceHangs(host) => write!(
+            Self::ServiceHangs(host, Remedy::Pending) => write!(
                 f,
                 "3/6 Postgres hangs on {host}. The host still replies, so it is a zombie."
+            ),
+            Self::ServiceHangs(host, Remedy::Drained) => write!(
+                f,
+                "3/6 Postgres hangs on {host}. A rule has drained it from the load balancer."
+            ),
+            Self::ServiceHangs(host, Remedy::Restarted) => write!(
+                f,
+                "3/6 A second rule has restarted Postgres on {host}, so it returns to service."
             ),
             Self::Overload(host) => write!(
                 f,
@@ -139,7 +173,13 @@ mod tests {
 
     #[test]
     fn every_caption_fits_the_smallest_terminal() {
-        for scene in (0..ROUND).map(Scene::at) {
+        let host = Host {
+            rack: 1,
+            slot: *DB.start(),
+        };
+        let remedies =
+            [Remedy::Drained, Remedy::Restarted].map(|own| Scene::ServiceHangs(host, own));
+        for scene in (0..ROUND).map(Scene::at).chain(remedies) {
             assert!(scene.to_string().len() < 80, "{scene}");
         }
     }
