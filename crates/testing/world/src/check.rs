@@ -6,6 +6,7 @@
 
 mod alerts;
 mod backoff;
+mod balancer;
 mod commands;
 mod counts;
 mod deadlines;
@@ -54,6 +55,8 @@ pub enum Promise {
     DeathRestarts,
     /// An action keeps to `at_most`.
     RestartLimit,
+    /// Within `at_most`, a host that fails to serve leaves the load balancer in its detection time.
+    FailureDrains,
     /// One failure of its hosts starts a failover once, and nothing else does.
     OneFailover,
     /// The number of pages is bounded.
@@ -107,6 +110,7 @@ pub fn all(scenario: &Scenario, record: &Record) -> Vec<Violation> {
     found.extend(recoveries::check(&truth, &alerts));
     found.extend(counts::check(&truth, &alerts));
     found.extend(restarts::check(&truth, &record.messages));
+    found.extend(balancer::check(&truth, &record.backends));
     found.extend(commands::check(&truth, &alerts, &record.commands));
     for start in [unended(&record.messages), record.commands.unended()].concat() {
         // A monitor cannot end what it has forgotten.

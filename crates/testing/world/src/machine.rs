@@ -138,6 +138,10 @@ impl<'a> Machine<'a> {
         }
     }
 
+    pub fn backends(&self) -> Set {
+        files::read_backends(&self.folder)
+    }
+
     /// Ends the process like SIGKILL: no destructor runs, and no unfinished write completes.
     pub fn kill(&mut self) {
         std::mem::forget(self.running.take());

@@ -15,9 +15,10 @@ use rand::{RngExt as _, seq::SliceRandom as _};
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    fleet::{Set, describe},
     machine::{Agents, Machine, SharedWorld, clock, log},
     messages::{Commands, Message, unended},
-    scenario::{Fault, Scenario, Seconds},
+    scenario::{Fault, Scenario, Seconds, clock_time},
     state::State,
 };
 
@@ -37,6 +38,8 @@ const RECORD: &str = "record.json";
 pub struct Record {
     pub messages: Vec<Message>,
     pub commands: Commands,
+    /// By second, the hosts that are in the load balancer of any monitor.
+    pub backends: Vec<Set>,
     pub length: Seconds,
     pub panic: Option<String>,
 }
@@ -48,6 +51,25 @@ impl Record {
             .iter()
             .map(ToString::to_string)
             .chain(self.commands.lines())
+            .chain(self.balancer_lines())
+    }
+
+    fn balancer_lines(&self) -> impl Iterator<Item = String> {
+        let changes = (1..).zip(self.backends.windows(2)).flat_map(|(now, pair)| {
+            [
+                (now, "drops", pair[0] & !pair[1]),
+                (now, "adds", pair[1] & !pair[0]),
+            ]
+        });
+        changes
+            .filter(|&(.., hosts)| hosts != 0)
+            .map(|(now, verb, hosts)| {
+                format!(
+                    "{} the balancer {verb} {}",
+                    clock_time(now),
+                    describe(hosts)
+                )
+            })
     }
 }
 
@@ -88,10 +110,9 @@ fn calm_world_sends_nothing() {
         print_panic(panic);
         let (length, panic) = (clock::seconds(), Some(panic.to_string()));
         exit_with(&Record {
-            messages: Vec::new(),
-            commands: Commands::default(),
             length,
             panic,
+            ..Record::default()
         });
     }));
     let scenario: Scenario = scenario.parse().unwrap();
@@ -134,7 +155,15 @@ impl<'a> Play<'a> {
     fn run(&mut self) -> Record {
         let tick = Duration::from_secs(1) / TICKS_PER_SECOND;
         let mut order: Vec<_> = (0..self.machines.len()).collect();
+        let mut backends = Vec::new();
         while !self.is_over() {
+            if self.scenario.settings.balancer {
+                backends.push(
+                    self.machines
+                        .iter()
+                        .fold(0, |all, own| all | own.backends()),
+                );
+            }
             self.change_world(clock::seconds());
             for _ in 0..TICKS_PER_SECOND {
                 clock::random(|random| order.shuffle(random));
@@ -148,6 +177,7 @@ impl<'a> Play<'a> {
         Record {
             messages: world.messages.clone(),
             commands: world.commands.clone(),
+            backends,
             length: clock::seconds(),
             panic: None,
         }

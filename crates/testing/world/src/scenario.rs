@@ -20,6 +20,7 @@ pub struct Scenario {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "independent switches")]
 pub struct Settings {
     pub monitors: usize,
     /// How many monitors probe each host; `None`: all.
@@ -35,6 +36,8 @@ pub struct Settings {
     pub commands: bool,
     /// Whether the switches run agents, as hypervisors do.
     pub parent_agents: bool,
+    /// Whether each monitor steers a load balancer for the hosts of the team `data`.
+    pub balancer: bool,
 }
 
 /// Makes groups elastic.
@@ -57,6 +60,7 @@ impl Default for Settings {
             min_up: None,
             commands: false,
             parent_agents: false,
+            balancer: false,
         }
     }
 }

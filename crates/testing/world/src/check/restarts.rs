@@ -88,7 +88,7 @@ fn may_repeat(truth: &Truth<'_>, host: Set, last: Seconds, now: Seconds) -> bool
 }
 
 /// Returns on how many of these hosts a rule may act: at least one, but never the last.
-fn limit(group: Set) -> u32 {
+pub fn limit(group: Set) -> u32 {
     let size = group.count_ones();
     (size * AT_MOST_PERCENT / 100)
         .max(1)

@@ -5,13 +5,14 @@ use std::{fs, os::unix::fs::PermissionsExt as _, path::Path};
 use serde_json::{Map, Value, json};
 
 use crate::{
-    fleet::{self, GROUPS, HOSTS, SERVICES, SPARE, SUFFIX, has, members},
+    fleet::{self, GROUPS, HOSTS, SERVICES, SPARE, SUFFIX, Set, has, members},
     scenario::{Fault, Scenario},
     state::{GroupSettings, Lists},
 };
 
 pub const CONFIG: &str = "heartprobe.yml";
 pub const STORAGE: &str = "storage";
+const BACKENDS: &str = "backends";
 pub const DOMAIN: &str = ".example.org";
 
 pub fn monitor_name(number: usize) -> String {
@@ -62,6 +63,13 @@ pub fn write_config(folder: &Path, scenario: &Scenario, groups: GroupSettings) {
             .unwrap()
             .extend([sms, failover]);
     }
+    if settings.balancer {
+        let template = "{% for host in targets %}{{ host.target }} {% endfor %}";
+        write(folder, "backends.j2", template);
+        let file = json!({"path": BACKENDS, "template": "backends.j2"});
+        let rule = json!({"name": "balance", "labels": {"team": "data"}, "file": file});
+        config["actions"].as_array_mut().unwrap().push(rule);
+    }
     if settings.owners {
         config["incidents"]["owner_label"] = "team".into();
     }
@@ -75,6 +83,15 @@ pub fn write_config(folder: &Path, scenario: &Scenario, groups: GroupSettings) {
         });
     }
     write(folder, CONFIG, &config.to_string());
+}
+
+/// Returns the hosts to which a monitor's load balancer sends requests.
+pub fn read_backends(folder: &Path) -> Set {
+    let text = fs::read_to_string(folder.join(BACKENDS)).unwrap_or_default();
+    let hosts = text
+        .split_whitespace()
+        .map(|name| fleet::with_label("target", name));
+    hosts.fold(0, |all, own| all | own)
 }
 
 fn group(name: &str, settings: GroupSettings) -> Value {

@@ -18,7 +18,10 @@ impl Scenario {
                 ..stories::tell(seed / 4, &mut dice)
             };
         }
-        let settings = dice.settings();
+        let settings = Settings {
+            balancer: true,
+            ..dice.settings()
+        };
         let mut possible = Fault::ALL.to_vec();
         possible.retain(|fault| !fault.needs_story());
         possible.retain(|fault| settings.monitors > 1 || !fault.needs_cluster());

@@ -58,6 +58,9 @@ impl fmt::Display for Scenario {
         if settings.parent_agents {
             write!(f, " parent_agents=true")?;
         }
+        if settings.balancer {
+            write!(f, " balancer=true")?;
+        }
         if settings.lists_late > 0 {
             write!(f, " lists_late={}", clock_time(settings.lists_late))?;
         }
@@ -108,6 +111,7 @@ impl FromStr for Scenario {
                 Some(("owners", value)) => settings.owners = value.parse()?,
                 Some(("commands", value)) => settings.commands = value.parse()?,
                 Some(("parent_agents", value)) => settings.parent_agents = value.parse()?,
+                Some(("balancer", value)) => settings.balancer = value.parse()?,
                 Some(("lists_late", value)) => settings.lists_late = seconds(value)?,
                 Some(("min_up", value)) => settings.min_up = Some(min_up(value)?),
                 _ => bail!("unknown setting {word:?}"),
