@@ -109,13 +109,14 @@ fn check_limit(truth: &Truth<'_>, group: Set, orders: &[(Set, &Message)]) -> Opt
         };
         let now = order.received;
         let moved = truth.ever(before(now, DETECTION), |own| own.moved);
+        let excused = truth.ever(before(now, DETECTION), |own| own.in_any_window);
         let counted = held.iter().filter(|(host, start)| {
             // The others may not have heard of a restart by a monitor without a majority.
             let is_shared = start.monitor == order.monitor
                 || truth.at(start.received).has_sound_majority
                 || (start.received..=now).any(|time| truth.is_calm(before(time, DELIVERY)));
             is_shared
-                && host & moved == 0
+                && host & (moved | excused) == 0
                 && !truth
                     .during(start.received..=now)
                     .any(|own| own.has_amnesia)
@@ -148,7 +149,8 @@ fn check_coverage(truth: &Truth<'_>, group: Set, orders: &[(Set, &Message)]) -> 
             & truth.ever(before(now, DETECTION), |own| {
                 own.maybe_unwell() | !own.listed_everywhere
             });
-        let has_place = taken.count_ones() < limit(listed);
+        let exempt = facts.in_any_window & truth.ever(before(now, DETECTION), Facts::maybe_unwell);
+        let has_place = taken.count_ones() < limit(listed & !exempt);
         owed.push(if has_place { listed & dead & !held } else { 0 });
         // A rule waits for fresh pings after any gap, and after the recovery of another host.
         let recent = owed

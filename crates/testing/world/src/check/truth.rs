@@ -60,6 +60,8 @@ pub struct Facts {
     pub known: Set,
     /// The hosts in maintenance, or behind a switch whose window may cover them.
     pub excused: Set,
+    /// The hosts that have a window of their own, whether the monitors know it or not.
+    pub in_any_window: Set,
     /// The hosts whose window every monitor must know, and must apply to them.
     pub in_maintenance: Set,
     pub has_sound_majority: bool,
@@ -326,6 +328,7 @@ fn facts(scenario: &Scenario, now: Seconds, recent: &[State]) -> Facts {
         listed_everywhere,
         moved: any(&|own| lists(own).moved),
         excused: state.in_maintenance,
+        in_any_window: state.in_maintenance,
         has_sound_majority,
         is_disturbed: sound != settings.all_monitors(),
         ..Facts::default()
