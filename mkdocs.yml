@@ -36,6 +36,7 @@ nav:
       - guides/keys.md
       - guides/jobs.md
       - guides/delay.md
+      - guides/services.md
       - guides/actions.md
       - guides/cluster.md
       - guides/kubernetes.md
