@@ -7,6 +7,7 @@ mod health;
 pub mod incidents;
 mod maintenance;
 mod notifications;
+mod service_guide;
 pub mod silence;
 mod watchdog;
 mod webhooks;

@@ -40,6 +40,7 @@ pub mod raw;
 pub mod seccomp;
 pub mod server;
 pub mod service;
+pub mod shop;
 pub mod sites;
 pub mod systemd;
 pub mod tunnel;

@@ -155,7 +155,7 @@ impl Namespace {
         &self.0
     }
 
-    fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let namespace = Self(namespace::Namespace::new().expect("root may").into());
         namespace.ip("link set lo up");
         namespace

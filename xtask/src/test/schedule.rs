@@ -43,6 +43,7 @@ const COMPUTING: &[&str] = &["e2e paging::alerts::", "e2e usage::documents::"];
 /// The longest tests. They start in this order, so that none of them ends last.
 const FIRST: &[&str] = &[
     "heartprobe_world ",
+    "e2e paging::service_guide::",
     "e2e paging::silence::",
     "e2e cluster::half_broken::",
     "e2e paging::notifications::",

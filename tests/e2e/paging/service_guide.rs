@@ -1,0 +1,162 @@
+//! Who is drained, restarted and paged with the set-up of the guides.
+
+use std::{fs, thread::sleep, time::Duration};
+
+use heartprobe_tests::{
+    behaviour::{answer, silent},
+    daemon::{Daemon, folder, heartprobe},
+    net::Net,
+    peer::Host,
+    process::eventually,
+    require_root,
+    shop::{Balancer, HOSTS, Shop, ShopEvent, WebHost, guide},
+};
+
+const NONE: [&str; 0] = [];
+
+fn play(event: ShopEvent) -> Shop {
+    let mut shop = Shop::start(&[Balancer::Haproxy]);
+    event.play(&mut shop);
+    shop
+}
+
+#[track_caller]
+fn until_drained(shop: &Shop, hosts: &[&str]) {
+    shop.until(&format!("{hosts:?} are drained"), |shop| {
+        shop.drained() == hosts
+    });
+}
+
+#[track_caller]
+fn assert_no_restart_or_page(shop: &Shop) {
+    assert_eq!(shop.restarted(), NONE, "{}", shop.log());
+    assert_eq!(shop.pages(), NONE, "{}", shop.log());
+}
+
+#[test]
+fn deadlock_is_drained_and_restarted_without_a_page_and_runs_no_job() {
+    require_root!("haproxy", "curl");
+    let shop = play(ShopEvent::Deadlock);
+    until_drained(&shop, &["web-2"]);
+    assert!(shop.hosts[0].runs_job() && !shop.hosts[1].runs_job());
+    until_drained(&shop, &[]);
+    assert!(shop.hosts[1].runs_job());
+    assert_eq!(shop.restarted(), ["web-2"]);
+    assert_eq!(shop.pages(), NONE);
+}
+
+#[test]
+fn hosts_without_power_are_drained_and_page() {
+    require_root!("haproxy", "curl");
+    let shop = play(ShopEvent::TwoPowerLosses);
+    until_drained(&shop, &["web-2", "web-3"]);
+    shop.until("a page", |shop| shop.pages().concat().contains("web-2"));
+    assert!(
+        !shop.log().contains("action restart: start"),
+        "{}",
+        shop.log()
+    );
+}
+
+#[test]
+fn upgrade_of_agents_drains_no_host_but_a_reboot_does() {
+    require_root!("haproxy", "curl");
+    let mut shop = Shop::start(&[Balancer::Haproxy]);
+    shop.hosts.iter_mut().for_each(WebHost::stop_agent);
+    sleep(Duration::from_secs(5));
+    shop.hosts.iter_mut().for_each(|host| host.start_agent(""));
+    shop.until("the agents are back", |shop| {
+        shop.hosts.iter().all(WebHost::runs_job)
+    });
+    assert_eq!(shop.ever_drained(), NONE, "{}", shop.log());
+
+    ShopEvent::Shutdown.play(&mut shop);
+    until_drained(&shop, &["web-2"]);
+    shop.hosts[1].boot(Duration::from_secs(15));
+    until_drained(&shop, &[]);
+    assert!(
+        shop.hosts[1].runs_job(),
+        "it is back before its application"
+    );
+    assert_no_restart_or_page(&shop);
+}
+
+#[test]
+fn deploy_drains_each_host_and_loses_no_request() {
+    require_root!("haproxy", "nginx", "curl");
+    let mut shop = Shop::start(&[Balancer::Haproxy, Balancer::Nginx]);
+    ShopEvent::Deploy.play(&mut shop);
+    until_drained(&shop, &[]);
+    assert_eq!(shop.ever_drained(), HOSTS);
+    for count in shop.count_requests() {
+        assert!(count.sent > 0 && count.failed == 0, "{count:?}");
+    }
+    assert_no_restart_or_page(&shop);
+}
+
+#[test]
+fn slow_starter_is_not_killed() {
+    require_root!("haproxy", "curl");
+    let shop = play(ShopEvent::SlowStart);
+    until_drained(&shop, &["web-2"]);
+    until_drained(&shop, &[]);
+    assert_no_restart_or_page(&shop);
+}
+
+#[test]
+fn shared_failure_pages_once_keeps_half_in_service_and_restarts_nothing() {
+    require_root!("haproxy", "curl");
+    let mut shop = play(ShopEvent::SharedFailure);
+    shop.until("a page", |shop| !shop.pages().is_empty());
+    shop.until("the script starts", |shop| {
+        shop.log().contains("action restart: start")
+    });
+    assert!(!eventually(Duration::from_secs(3), || !shop
+        .restarted()
+        .is_empty()));
+    let status = shop.status();
+    assert!(
+        status.contains("action drain is held back for 3 hosts of web"),
+        "{status}"
+    );
+    assert_eq!(
+        (shop.drained().len(), shop.pages().len()),
+        (3, 1),
+        "{:?}",
+        shop.pages()
+    );
+    assert_eq!(shop.count_requests()[0].failed, 0);
+}
+
+#[test]
+fn failover_runs_only_when_the_primary_dies() {
+    require_root!();
+    let (net, files) = (Net::new(), folder());
+    let promoted = files.path().join("promoted");
+    let note = format!("sh, -c, 'echo $HEARTPROBE_TARGET >>{}'", promoted.display());
+    // Without the wait, a wrong start shows at once.
+    let rule = guide::block("actions", "name: failover").replace("for: 1m", "for: 0s");
+    let config = rule.replace("/usr/local/bin/promote-standby", &note)
+        + "jobs: [{name: backup, host: db-1.example.org, every: 1d}]
+groups: [{name: db, interval: 1s, targets: [{name: db-1.example.org, address: 198.19.0.1}, 198.19.0.2]}]";
+    let [primary, standby] = ["198.19.0.1", "198.19.0.2"].map(|at| Host::start(&net.fleet, at));
+    let (daemon, within) = (
+        Daemon::run_in(files, &net.monitor, &config),
+        Duration::from_mins(1),
+    );
+    daemon.until_targets(2, "up", within);
+
+    let backup = "beat --to 198.18.0.1 --host db-1.example.org --job backup -- false";
+    net.fleet
+        .enter(|| heartprobe().args(backup.split(' ')).output().unwrap());
+    standby.now(silent());
+    daemon.until("two pages", within, |scrape| {
+        scrape.sum("heartprobe_incident_affected", &[("severity", "critical")]) == 2
+    });
+    assert!(!eventually(Duration::from_secs(3), || promoted.exists()));
+
+    standby.now(answer());
+    primary.now(silent());
+    let has_run = || fs::read_to_string(&promoted).is_ok_and(|text| text == "db-1.example.org\n");
+    assert!(eventually(within, has_run), "{}", daemon.log());
+}

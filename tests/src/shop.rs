@@ -1,0 +1,186 @@
+//! The set-up of `docs/guides/services.md`: six hosts with real agents, a monitor, load balancers
+//! and their clients. All balancers share the hosts, so they meet the same faults and restarts.
+
+mod application;
+mod balancers;
+mod events;
+mod files;
+pub mod guide;
+mod host;
+mod load;
+
+use std::{
+    collections::BTreeSet,
+    rc::Rc,
+    sync::{Arc, Mutex},
+    thread,
+    time::Duration,
+};
+
+pub use self::{
+    balancers::Balancer, events::ShopEvent, files::HOSTS, host::WebHost, load::RequestCount,
+};
+use self::{
+    files::Files,
+    host::{SWITCH, plug_in},
+    load::Load,
+};
+use crate::{
+    net::Namespace,
+    process::{Process, eventually},
+    worker::{NAP, Worker, locked},
+};
+
+/// The manual says that rules wait for about 17 s after the monitor's start.
+const WARM_UP: Duration = Duration::from_secs(17);
+
+const PAGER: &str = r#"
+  - name: pager
+    trigger: incidents
+    severities: [critical]
+    command: {start: [sh, -c, '$HEARTPROBE_UPDATE || echo "$HEARTPROBE_SUMMARY" >>pages']}
+"#;
+
+/// A running shop, which is gone when this is dropped.
+#[derive(Debug)]
+pub struct Shop {
+    loads: Vec<Load>,
+    workers: Vec<Worker>,
+    ever_drained: Arc<Mutex<BTreeSet<String>>>,
+    monitor: Option<Process>,
+    monitor_machine: Namespace,
+    /// `web-1` to `web-6`.
+    pub hosts: [WebHost; 6],
+    files: Rc<Files>,
+}
+
+impl Shop {
+    /// Starts everything, with 20 requests a second to each balancer. These must include
+    /// [`Balancer::Haproxy`].
+    pub fn start(balancers: &[Balancer]) -> Self {
+        let (lan, files) = (Namespace::new(), Rc::new(Files::new()));
+        lan.ip(&format!(
+            "link add {SWITCH} up address 02:00:00:00:00:01 type bridge"
+        ));
+        lan.ip(&format!("addr add 192.0.2.1/24 dev {SWITCH}"));
+        let monitor_machine = plug_in(&lan, "mon-1", "192.0.2.5");
+        let hosts = HOSTS.map(|name| WebHost::start(name, &lan, &files));
+        let nginx = guide::block("actions", "template: nginx").replace("actions:\n", "");
+        files.write(
+            "heartprobe.yml",
+            &(guide::block("services", "actions:") + &nginx + PAGER),
+        );
+        let mut run = files.command("heartprobe");
+        run.args([
+            "run",
+            "--config.file",
+            "heartprobe.yml",
+            "--storage.path",
+            "storage",
+        ]);
+        let mut shop = Self {
+            loads: Vec::new(),
+            workers: Vec::new(),
+            ever_drained: Arc::default(),
+            monitor: Some(Process::start(&monitor_machine, &mut run)),
+            monitor_machine,
+            hosts,
+            files,
+        };
+        shop.until("the rules run", |shop| {
+            shop.files.path("upstreams.conf").exists()
+        });
+        let started = balancers.iter().map(|own| own.start(&lan, &shop.files));
+        shop.workers.extend(started);
+        thread::sleep(WARM_UP);
+        shop.until("all services are up", |shop| {
+            shop.status().contains("12 up")
+        });
+        shop.watch_haproxy();
+        shop.loads = balancers
+            .iter()
+            .map(|own| Load::start(&lan, own.front()))
+            .collect();
+        shop
+    }
+
+    fn watch_haproxy(&mut self) {
+        let (socket, ever) = (self.files.path("Haproxy.sock"), self.ever_drained.clone());
+        self.workers.push(Worker::repeat(move || {
+            locked(&ever).extend(balancers::drained(&socket).unwrap_or_default());
+            thread::sleep(10 * NAP);
+        }));
+    }
+
+    /// Waits for a condition; panics with the monitor's log if it does not come true.
+    #[track_caller]
+    pub fn until(&self, what: &str, condition: impl Fn(&Self) -> bool) {
+        let holds = eventually(Duration::from_mins(3), || condition(self));
+        assert!(holds, "not seen: {what}\n{}", self.log());
+    }
+
+    /// Returns the monitor's log.
+    pub fn log(&self) -> String {
+        self.monitor
+            .as_ref()
+            .map(Process::stderr)
+            .unwrap_or_default()
+    }
+
+    /// Runs a script on the monitor's machine, and returns its output.
+    pub fn run_on_monitor(&self, script: &str) -> String {
+        let mut shell = self.files.command("sh");
+        let output = self
+            .monitor_machine
+            .enter(|| shell.args(["-c", script]).output());
+        let output = output.expect("sh runs");
+        assert!(output.status.success(), "{script}: {output:?}");
+        String::from_utf8_lossy(&output.stdout).into_owned()
+    }
+
+    /// Returns the output of `heartprobe status`.
+    pub fn status(&self) -> String {
+        self.run_on_monitor("heartprobe status || true")
+    }
+
+    /// Returns the hosts that HAProxy keeps out of service because of the monitor.
+    pub fn drained(&self) -> Vec<String> {
+        let drained = balancers::drained(&self.files.path("Haproxy.sock"));
+        Vec::from_iter(drained.expect("HAProxy answers"))
+    }
+
+    /// Returns the hosts that were [drained](Self::drained) at any time.
+    pub fn ever_drained(&self) -> Vec<String> {
+        locked(&self.ever_drained).iter().cloned().collect()
+    }
+
+    /// Returns a host's name for each restart by the rule or by its agent.
+    pub fn restarted(&self) -> Vec<&'static str> {
+        let restarts = HOSTS.into_iter().zip(&self.hosts).flat_map(|(name, host)| {
+            let all = host.application.restarts().into_iter();
+            all.filter(|by| by != "deploy").map(move |_| name)
+        });
+        restarts.collect()
+    }
+
+    /// Returns the summary of each page.
+    pub fn pages(&self) -> Vec<String> {
+        self.files
+            .read("pages")
+            .lines()
+            .map(str::to_owned)
+            .collect()
+    }
+
+    /// Stops the clients, and returns the count of each balancer.
+    pub fn count_requests(&mut self) -> Vec<RequestCount> {
+        thread::scope(|scope| {
+            let loads = self.loads.drain(..);
+            let counts: Vec<_> = loads.map(|own| scope.spawn(|| own.finish())).collect();
+            counts
+                .into_iter()
+                .map(|own| own.join().expect("counting does not panic"))
+                .collect()
+        })
+    }
+}

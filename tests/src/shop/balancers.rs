@@ -1,0 +1,145 @@
+//! HAProxy and nginx, as the guides set them up and without heartprobe.
+
+use std::{
+    collections::BTreeSet,
+    fs,
+    io::{self, Write as _},
+    net::SocketAddr,
+    os::unix::net::UnixStream,
+    path::Path,
+    thread,
+};
+
+use rustix::process::Signal;
+
+use super::{
+    files::{Files, HOSTS, address},
+    guide,
+};
+use crate::{
+    balanced::{WEB_PORT, until_listening},
+    net::Namespace,
+    process::Process,
+    worker::{NAP, Worker},
+};
+
+/// A load balancer with its configuration.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Balancer {
+    /// As in the guide.
+    Haproxy,
+    /// With the guide's retries and interval, checking `/health` itself.
+    HaproxyAlone,
+    /// The same with `fall 1`, and with each host once more as a backup without a check.
+    HaproxyTuned,
+    /// As in the guide.
+    Nginx,
+    /// With a fixed list of servers.
+    NginxAlone,
+}
+
+impl Balancer {
+    pub(super) fn front(self) -> SocketAddr {
+        ([127, 0, 0, 1], 8000 + self as u16).into()
+    }
+
+    /// Starts it. The worker owns the process, and stands in for the path unit that reloads nginx.
+    pub(super) fn start(self, namespace: &Namespace, files: &Files) -> Worker {
+        let (program, options, config) = match self {
+            Self::Nginx | Self::NginxAlone => (
+                "nginx",
+                &["-e", "stderr", "-p", ".", "-c"][..],
+                self.nginx(),
+            ),
+            _ => ("haproxy", &["-db", "-f"][..], self.haproxy()),
+        };
+        let file = files.write(&format!("{self:?}.conf"), &config);
+        let upstreams = files.path("upstreams.conf");
+        let read = move || (self == Self::Nginx).then(|| fs::read(&upstreams).ok());
+        let mut loaded = read();
+        let process = Process::start(namespace, files.command(program).args(options).arg(file));
+        let process = process.with_children();
+        until_listening(namespace, self.front(), &process);
+        Worker::repeat(move || {
+            thread::sleep(5 * NAP);
+            if std::mem::replace(&mut loaded, read()) != loaded {
+                process.signal(Signal::HUP);
+            }
+        })
+    }
+
+    fn haproxy(self) -> String {
+        let mut backend = guide::block("services", "backend web");
+        if self != Self::Haproxy {
+            let own = backend
+                .lines()
+                .filter(|line| !line.contains("agent-check") && !line.contains("expect"));
+            backend = own
+                .collect::<Vec<_>>()
+                .join("\n")
+                .replace("OPTIONS /", "GET /health")
+                + "\n";
+        }
+        if self == Self::HaproxyTuned {
+            backend =
+                backend.replace("check inter", "check fall 1 inter") + "  option allbackups\n";
+            backend.extend(HOSTS.map(|host| {
+                format!(
+                    "  server {host}-spare {}:{WEB_PORT} backup no-check\n",
+                    address(host)
+                )
+            }));
+        }
+        format!(
+            "global
+  maxconn 400
+  stats socket /var/lib/heartprobe/{self:?}.sock
+defaults
+  mode http
+  timeout client 50s
+  timeout server 50s
+frontend front
+  bind {}
+  default_backend web
+{backend}",
+            self.front()
+        )
+    }
+
+    fn nginx(self) -> String {
+        let mut http = guide::block("actions", "proxy_pass")
+            .replace("listen 80", &format!("listen {}", self.front()));
+        if self == Self::NginxAlone {
+            let servers = HOSTS.map(|host| format!("server {}:{WEB_PORT};", address(host)));
+            http = http.replace(
+                "include ",
+                &format!("upstream web {{{}}} # ", servers.concat()),
+            );
+        }
+        let folders = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"];
+        http.extend(folders.map(|kind| format!("{kind}_temp_path {kind};\n")));
+        format!(
+            "user root; daemon off; pid {self:?}.pid; error_log stderr; events {{}}\nhttp {{ access_log off;\n{http}}}\n"
+        )
+    }
+}
+
+/// Asks HAProxy which servers the monitor's answers keep out of service.
+pub fn drained(socket: &Path) -> io::Result<BTreeSet<String>> {
+    let mut stream = UnixStream::connect(socket)?;
+    stream.write_all(b"show stat -1 4 -1\n")?;
+    let table = io::read_to_string(stream)?;
+    let mut rows = table
+        .trim()
+        .lines()
+        .map(|row| row.split(',').collect::<Vec<_>>());
+    let head = rows.next().unwrap_or_default();
+    let is_drained = |row: &Vec<&str>| {
+        let mut cells = head.iter().zip(row);
+        cells.any(|(name, value)| ["uweight", "agent_health"].contains(name) && *value == "0")
+    };
+    Ok(rows
+        .filter(is_drained)
+        .map(|row| row[1].to_owned())
+        .collect())
+}

@@ -1,0 +1,85 @@
+//! The folder with the guide's scripts, and with stand-ins for `ssh` and `systemctl`.
+
+use std::{
+    env, fs,
+    os::unix::fs::{PermissionsExt as _, symlink},
+    path::PathBuf,
+    process::Command,
+};
+
+use tempfile::TempDir;
+
+use super::{application::MANAGER_PORT, guide};
+use crate::{
+    balanced::WEB_PORT,
+    daemon::{folder, heartprobe},
+};
+
+/// The hosts of the guide.
+pub const HOSTS: [&str; 6] = ["web-1", "web-2", "web-3", "web-4", "web-5", "web-6"];
+
+pub fn address(host: &str) -> String {
+    host.replace("web-", "192.0.2.1")
+}
+
+#[derive(Debug)]
+pub struct Files(TempDir);
+
+impl Files {
+    pub fn new() -> Self {
+        let files = Self(folder());
+        files.write("key", &"7".repeat(32));
+        for name in ["heartprobe", "heartprobe-agent"] {
+            symlink(heartprobe().get_program(), files.path(name)).expect("the folder is ours");
+        }
+        let names = HOSTS.map(|host| {
+            [WEB_PORT, MANAGER_PORT]
+                .map(|port| format!("resolve = {host}:{port}:{}\n", address(host)))
+        });
+        files.write(".curlrc", &(names.concat().concat() + "noproxy = *\n"));
+        let ssh = format!(
+            "#!/bin/sh\nby=deploy\n[ $1 = -i ] && by=rule && shift 2\ncurl -sS -m 5 ${{1#*@}}:{MANAGER_PORT}/$by\n"
+        );
+        files.write("ssh", &ssh);
+        files.write(
+            "systemctl",
+            &format!("#!/bin/sh\ncurl -sS 127.0.0.1:{MANAGER_PORT}/agent\n"),
+        );
+        files.write("restart-app", &guide::block("services", "restarter@"));
+        files.write("nightly-report", "#!/bin/sh\necho done\n");
+        files
+    }
+
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join(name)
+    }
+
+    pub fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.path(name)).unwrap_or_default()
+    }
+
+    pub fn write(&self, name: &str, text: &str) -> PathBuf {
+        let path = self.path(name);
+        fs::write(&path, self.relocate(text)).expect("the folder is ours");
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o700)).expect("the file is ours");
+        path
+    }
+
+    /// Replaces the system's folders in a text by this one.
+    pub fn relocate(&self, text: &str) -> String {
+        let own = self.0.path().to_string_lossy();
+        text.replace("/usr/local/bin", &own)
+            .replace("/var/lib/heartprobe", &own)
+    }
+
+    /// Returns a command that finds the stand-ins, and the hosts by their names.
+    pub fn command(&self, program: &str) -> Command {
+        let (mut command, own) = (Command::new(program), self.0.path());
+        let path = format!("{}:{}", own.display(), env::var("PATH").unwrap_or_default());
+        command
+            .env("PATH", path)
+            .env("CURL_HOME", own)
+            .current_dir(own);
+        command
+    }
+}

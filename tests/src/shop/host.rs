@@ -1,0 +1,110 @@
+//! A host in its own namespace, with the application and a real agent.
+
+use std::{
+    rc::Rc,
+    time::{Duration, Instant},
+};
+
+use rustix::process::Signal;
+
+use super::{
+    application::{Application, Mode},
+    files::{Files, address},
+    guide,
+};
+use crate::{
+    agent::RUN,
+    net::{Namespace, WIRE},
+    process::Process,
+};
+
+/// The bridge that joins all machines.
+pub const SWITCH: &str = "switch";
+
+/// Returns a new machine at the switch. It has no route beyond that.
+pub fn plug_in(lan: &Namespace, name: &str, address: &str) -> Namespace {
+    let machine = lan.attach(name);
+    lan.ip(&format!("link set {name} master {SWITCH}"));
+    machine.ip(&format!("addr add {address}/24 dev {WIRE}"));
+    machine
+}
+
+/// One of the six hosts.
+#[derive(Debug)]
+pub struct WebHost {
+    name: &'static str,
+    pub(super) application: Application,
+    agent: Option<Process>,
+    namespace: Namespace,
+    lan: Namespace,
+    files: Rc<Files>,
+}
+
+impl WebHost {
+    pub(super) fn start(name: &'static str, lan: &Namespace, files: &Rc<Files>) -> Self {
+        let namespace = plug_in(lan, name, &address(name));
+        let mut host = Self {
+            name,
+            application: Application::start(&namespace),
+            agent: None,
+            namespace,
+            lan: lan.clone(),
+            files: files.clone(),
+        };
+        host.start_agent("");
+        host
+    }
+
+    /// Starts the agent, with further keys for its service.
+    pub fn start_agent(&mut self, keys: &str) {
+        let (name, config) = (self.name, guide::block("services", "monitors:"));
+        let config = format!("{config}{keys}host: {name}\nsocket: {name}.sock\n");
+        let file = self.files.write(&format!("{name}.yml"), &config);
+        let mut agent = self.files.command("heartprobe-agent");
+        agent.args(["agent", "--config.file"]).arg(file);
+        self.agent = Some(Process::start(&self.namespace, &mut agent));
+    }
+
+    /// Stops the agent as systemd does, so that it announces a restart.
+    pub fn stop_agent(&mut self) {
+        if let Some(mut agent) = self.agent.take() {
+            agent.signal(Signal::TERM);
+            agent.exit(RUN);
+        }
+    }
+
+    /// Closes the application's port for this time.
+    pub fn crash(&self, start_time: Duration) {
+        self.application
+            .set(Mode::Starting(Instant::now() + start_time));
+    }
+
+    /// Makes the host silent.
+    pub fn power_off(&mut self) {
+        self.lan.ip(&format!("link set {} nomaster", self.name));
+        self.agent = None;
+    }
+
+    /// Starts the agent at once, and the application after this time.
+    pub fn boot(&mut self, start_time: Duration) {
+        self.crash(start_time);
+        self.lan
+            .ip(&format!("link set {} master {SWITCH}", self.name));
+        self.start_agent("");
+    }
+
+    /// Runs the guide's cron job, and returns whether `guard` let it.
+    pub fn runs_job(&self) -> bool {
+        let line = self.files.relocate(&guide::block("services", " guard "));
+        let command = line.splitn(6, ' ').last().unwrap_or_default();
+        let command = command.replace(" guard ", &format!(" guard --socket {}.sock ", self.name));
+        let output = self
+            .files
+            .command("sh")
+            .args(["-c", &command])
+            .output()
+            .expect("sh runs");
+        assert!(matches!(output.status.code(), Some(0 | 75)), "{output:?}");
+        !output.stdout.is_empty()
+    }
+}
