@@ -14,6 +14,7 @@ mod plot;
 mod production;
 mod rate;
 mod reliability;
+mod requests;
 mod round_trips;
 mod rtt;
 mod shapes;
@@ -57,7 +58,7 @@ const USAGE: &str = "usage: bench [--quick] [--targets N[,N…]] [--only PART[,P
        bench [--targets N] --only shapes [--shapes NAME[,NAME…]]
        bench [--targets N] [--rounds N] --alone    (production without Prometheus, Alertmanager and the browser)
        bench --reliability
-parts: rate, peers, production (which includes labels and routes), labels, routes, shapes, archive, start, rtt";
+parts: rate, peers, production (which includes labels and routes), labels, routes, shapes, archive, start, rtt, requests";
 
 impl Plan {
     fn from_arguments(mut arguments: impl Iterator<Item = String>) -> Result<Self, String> {
@@ -170,7 +171,7 @@ fn progress(what: &str, targets: u32) {
 type Part = (&'static str, bool, fn(&Plan));
 
 /// The parts that add nothing to the plot, in the order in which they run.
-const PARTS: [Part; 7] = [
+const PARTS: [Part; 8] = [
     ("production", true, production::run),
     ("labels", true, production::labels::run),
     ("routes", false, production::routes::run),
@@ -178,6 +179,7 @@ const PARTS: [Part; 7] = [
     ("archive", true, archive::run),
     ("start", true, start::run),
     ("rtt", false, rtt::run),
+    ("requests", true, requests::run),
 ];
 
 /// The parts of earlier releases.

@@ -17,6 +17,12 @@ const LINKS: &[Need] = &[
 /// For the trial of `cargo install`.
 pub const INSTALL: Needs = &[LINKS, &[Need::Package("busybox", "busybox-static")]];
 
+const BALANCERS: &[Need] = &[
+    Need::Package("curl", "curl"),
+    Need::Service(Service::new("haproxy", &["haproxy"])),
+    Need::Service(Service::new("nginx", &["nginx"])),
+];
+
 /// For `cargo xtask test --quick`.
 pub const QUICK_TESTS: Needs = &[LINKS, BASICS, &[Need::Package("python3", "python3")]];
 
@@ -25,16 +31,14 @@ pub const TESTS: Needs = &[
     LINKS,
     BASICS,
     PEERS,
+    BALANCERS,
     &[
-        Need::Package("curl", "curl"),
         Need::Package("dnsmasq", "dnsmasq-base"),
         Need::Package("openssl", "openssl"),
         Need::Package("pip3", "python3-pip"),
         Need::Package("python3", "python3"),
         Need::Package("strace", "strace"),
         Need::Service(Service::new("etcd-server", &["etcd"])),
-        Need::Service(Service::new("haproxy", &["haproxy"])),
-        Need::Service(Service::new("nginx", &["nginx"])),
         Need::Python(SCHEMATHESIS),
         Need::Npm("axe", "axe-core@4.14.1"),
     ],
@@ -45,6 +49,7 @@ pub const BENCH: Needs = &[
     LINKS,
     BASICS,
     PEERS,
+    BALANCERS,
     &[
         Need::Package("ping", "iputils-ping"),
         Need::Package("masscan", "masscan"),
