@@ -7,10 +7,11 @@
 
 use std::time::Duration;
 
-use heartprobe_fleet::Probe;
+use heartprobe_fleet::{Probe, Service};
 use heartprobe_live::{
     events::Subject,
     overview::{Overview, SubjectReading},
+    readings::ServiceReading,
     verdicts::Verdict,
 };
 use heartprobe_time::Moment;
@@ -18,6 +19,9 @@ use heartprobe_verdicts::{cause::Cause, verdict::State};
 use probe_common::index::{ServiceIndex, TargetIndex};
 
 use crate::ActionRule;
+
+/// What a monitor assumes about a restart that only other monitors have heard of.
+const DEFAULT_RESTART_TIME: Duration = Duration::from_mins(5);
 
 /// The verdicts as one rule sees them.
 #[derive(Clone, Copy)]
@@ -64,10 +68,40 @@ impl<'a> RuleVerdicts<'a> {
         Some(known)
     }
 
-    /// Returns whether any service of a host is in one of these states.
-    pub fn has_service_in(self, host: TargetIndex, states: &[State]) -> bool {
+    pub fn has_dead_service(self, host: TargetIndex) -> bool {
         let mut services = self.overview.fleet.services_of(host);
-        services.any(|(own, _)| states.contains(&self.overview.service_verdict(own).state()))
+        services.any(|(own, _)| self.overview.service_verdict(own).state() == State::Dead)
+    }
+
+    /// Returns whether a service of a host has yet to return from a restart. One that is merely
+    /// overdue does not count, because a daily heartbeat can be that for hours.
+    pub fn has_restarting_service(self, host: TargetIndex) -> bool {
+        self.overview
+            .fleet
+            .services_of(host)
+            .any(|(index, service)| {
+                let verdict = self.overview.service_verdict(index);
+                if self.observed(service).is_some() {
+                    return self.session_end(index).is_some();
+                }
+                verdict.state() == State::Critical
+                    && self.now < verdict.since() + DEFAULT_RESTART_TIME
+            })
+    }
+
+    /// Returns this monitor's reading of a service, unless the verdict rests on other monitors.
+    fn observed(self, service: &Service) -> Option<ServiceReading<'a>> {
+        let own = self.overview.service_reading(service)?;
+        (own.opinion() == State::Critical).then_some(own)
+    }
+
+    fn misses_pings(self, host: TargetIndex) -> bool {
+        let (fleet, verdict) = (&self.overview.fleet, self.overview.verdict(host));
+        fleet
+            .target(host)
+            .is_some_and(|own| fleet.class_of(own).pinged)
+            && matches!(verdict.state(), State::Critical | State::Dead)
+            && !is_known_alive(verdict)
     }
 
     /// Returns the `unannounced` state if it has begun and the rule steers by it.
@@ -93,16 +127,15 @@ impl<'a> RuleVerdicts<'a> {
             return None;
         }
         let service = self.overview.fleet.service(index)?;
-        // Votes carry no announcement, but little else keeps a service critical for a whole session.
-        let Some(own) = self.overview.service_reading(service) else {
-            return Some(verdict.since() + service.policy.limits(0).timeout);
+        let Some(own) = self.observed(service) else {
+            // Votes carry neither the announcement nor a timeout that the sender has chosen. Assume
+            // the default only if the host is silent too.
+            return (service.policy.timeout != 0 || self.misses_pings(service.target))
+                .then(|| verdict.since() + service.policy.limits(0).timeout);
         };
-        let mut silent_since = verdict.since();
-        if own.opinion() == State::Critical {
-            own.restart_time().filter(|time| *time > Duration::ZERO)?;
-            // If another process announced the restart, the silence began before the verdict.
-            silent_since = silent_since.min(own.last_beat().unwrap_or(silent_since));
-        }
+        own.restart_time().filter(|time| !time.is_zero())?;
+        // If another process announced the restart, the silence began before the verdict.
+        let silent_since = verdict.since().min(own.last_beat()?);
         Some(silent_since + own.session_timeout())
     }
 

@@ -2,8 +2,8 @@
 
 use State::{Critical, Dead, Up, Zombie};
 use heartprobe_fleet::{Probe, Service};
-use heartprobe_verdicts::session::SessionPolicy;
-use probe_common::index::ServiceIndex;
+use heartprobe_verdicts::session::{SessionMemory, SessionPolicy};
+use probe_common::{index::ServiceIndex, wire::Message};
 
 use super::*;
 
@@ -93,7 +93,22 @@ impl Pool {
         published.verdicts.set(TargetIndex(host), own);
         if published.service_verdicts.get(ServiceIndex(host)).state() != service.state() {
             published.service_verdicts.set(ServiceIndex(host), service);
+            self.hear(host, service.state(), 300_000);
         }
+    }
+
+    /// Sets this monitor's own opinion of a service, after a beat that announces so many ms.
+    fn hear(&self, host: u32, opinion: State, announced: u32) {
+        let (observed, index) = (&self.actor.live.observed, ServiceIndex(host));
+        let row = observed.sessions.row(observed.table.rows(), index);
+        row.resume_session(&Message::beat(0, 0, 1, 1, 0), self.now.0);
+        let mut memory = SessionMemory {
+            epoch: 1,
+            ..SessionMemory::default()
+        };
+        memory.restart.announce(announced, 1, self.now);
+        observed.sessions.remember(index, &memory.into());
+        observed.sessions.set_state(index, opinion);
     }
 
     fn set_window(&self, host: u32, is_open: bool) {
@@ -168,6 +183,21 @@ fn restarting_host_that_misses_icmp_leaves_at_its_last_ping() {
     assert_eq!(pool.active(1), ["2"]);
     pool.set(2, [Up, Critical]);
     assert_eq!(pool.active(1), ["2"], "its service is not back");
+}
+
+#[test]
+fn overdue_service_neither_drains_its_host_nor_keeps_it_out() {
+    // With `Pending`, only other monitors hear the service.
+    for opinion in [Critical, State::Pending] {
+        let mut pool = Pool::new(balancer_with_windows());
+        pool.set(2, [Up, Critical]);
+        pool.hear(2, opinion, 0);
+        assert_eq!(pool.active(600), NOTHING);
+        pool.set_window(2, true);
+        assert_eq!(pool.active(1), ["2"]);
+        pool.set_window(2, false);
+        assert_eq!(pool.active(1), NOTHING);
+    }
 }
 
 #[test]

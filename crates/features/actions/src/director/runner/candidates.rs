@@ -175,7 +175,7 @@ impl RuleView<'_> {
         let is_down = |host| match verdicts.of_host(host).state() {
             State::Dead | State::Zombie => true,
             // A zombie that is switched off passes through this state.
-            State::Critical => verdicts.has_service_in(host, &[State::Dead]),
+            State::Critical => verdicts.has_dead_service(host),
             _ => false,
         };
         let hosts = self.unwell_hosts().into_iter().filter(|host| {
@@ -235,10 +235,11 @@ impl RuleView<'_> {
         };
         // A target that is no longer judged would never be seen to recover.
         let is_covered = self.rule.scope.contains(fleet, known.target) && fleet.judges(known.index);
+        let (verdicts, host) = (self.verdicts(), known.index);
         // After a reboot, a host answers pings before its services can take traffic.
         let awaits_services = self.rule.action.policy().steers
             && matches!(subject, Subject::Target(_))
-            && (self.verdicts()).has_service_in(known.index, &[State::Critical, State::Dead]);
+            && (verdicts.has_dead_service(host) || verdicts.has_restarting_service(host));
         let is_up = known.verdict.state().is_up() && !awaits_services;
         let recovery = self
             .coverage
