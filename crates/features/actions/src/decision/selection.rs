@@ -104,6 +104,8 @@ pub struct Selection {
     /// The active subjects that stay although they are not listed, each with its latest group. It
     /// counts towards the limit there.
     absent: HashMap<Subject, Arc<str>>,
+    /// The subjects that the limit has released, for as long as they remain candidates.
+    displaced: BTreeSet<Subject>,
     windows: Windows,
     /// The active subjects that have matched during a window. Their return is not the end of an
     /// outage, so they free their places at once.
@@ -120,6 +122,10 @@ impl Selection {
     /// Returns the subjects that the rule acts on.
     pub const fn active(&self) -> &BTreeSet<Subject> {
         &self.active
+    }
+
+    pub(crate) const fn displaced(&self) -> &BTreeSet<Subject> {
+        &self.displaced
     }
 
     /// Returns whether a target was in a state that the rule acts on when it was looked at last, and has been for `wait` (ns).
@@ -300,6 +306,8 @@ impl Selection {
         }
         let ended = self.active.difference(&active);
         decision.ended = ended.cloned().collect();
+        self.displaced.extend(decision.ended.iter().cloned());
+        (self.displaced).retain(|own| self.matching.contains_key(own) && !active.contains(own));
         let is_planned =
             |own: &&Subject| self.planned.contains(*own) || self.windows.matching.contains(*own);
         self.planned = active.iter().filter(is_planned).cloned().collect();

@@ -278,10 +278,13 @@ impl RuleRunner {
         }
         let has_changed = !decision.started.is_empty() || !decision.ended.is_empty();
         let known = self.rule_targets.load();
-        if has_changed || known.as_ref().is_none_or(|known| known.full != *full) {
+        let displaced = verdicts.selection.displaced();
+        let is_current = |known: &RuleTargets| known.full == *full && known.displaced == *displaced;
+        if has_changed || !known.as_deref().is_some_and(is_current) {
             self.rule_targets.store(Some(Arc::new(RuleTargets {
                 active: active.clone(),
                 full: full.clone(),
+                displaced: displaced.clone(),
                 is_removed: false,
             })));
         }

@@ -20,6 +20,7 @@ use crate::{
     kinds::{
         kind::{ActionKind, OrderPolicy, ServerContext, Task},
         listen::listen,
+        rule_targets::RuleTargets,
     },
 };
 
@@ -97,8 +98,19 @@ impl AgentCheck {
             return String::new();
         };
         let state = fleet.find(&id).map(|index| overview.verdict(index).state());
-        let is_active = rule_targets.active.contains(&Subject::Target(id));
-        self.word(state.unwrap_or_default(), is_active)
+        self.word_for(
+            &Subject::Target(id),
+            state.unwrap_or_default(),
+            &rule_targets,
+        )
+    }
+
+    pub(crate) fn word_for(&self, server: &Subject, state: State, targets: &RuleTargets) -> String {
+        // An empty line would leave it drained, and HAProxy could lose more servers than `at_most`.
+        if targets.displaced.contains(server) && !state.is_up() {
+            return self.word(State::Up, false);
+        }
+        self.word(state, targets.active.contains(server))
     }
 
     /// Returns the word for a server in this state, which the rule acts on or not.

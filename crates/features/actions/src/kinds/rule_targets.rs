@@ -12,6 +12,8 @@ pub struct RuleTargets {
     pub active: BTreeSet<Subject>,
     /// The groups that have reached `at_most`, so that further targets are skipped.
     pub full: BTreeSet<Arc<str>>,
+    /// The targets that the limit has put back into service, although they have not recovered.
+    pub displaced: BTreeSet<Subject>,
     /// Whether the rule was removed.
     pub is_removed: bool,
 }

@@ -2,6 +2,7 @@
 
 use State::{Critical, Dead, Up, Zombie};
 use heartprobe_fleet::{Probe, Service};
+use heartprobe_live::events::Subject;
 use heartprobe_verdicts::session::{SessionMemory, SessionPolicy};
 use probe_common::{index::ServiceIndex, wire::Message};
 
@@ -255,6 +256,30 @@ fn window_for_a_whole_group_empties_no_balancer() {
     for host in 0..SIZE {
         pool.set(host, [Zombie, Dead]);
         assert!(pool.active(1).len() < SIZE as usize);
+    }
+}
+
+#[test]
+fn windows_during_a_shared_failure_never_drain_all_servers_of_haproxy() {
+    let rule = balancer_with_windows();
+    let Action::AgentCheck(check) = rule.action.clone() else {
+        unreachable!()
+    };
+    let (mut pool, mut serves) = (Pool::new(rule), [true; SIZE as usize]);
+    (0..SIZE).for_each(|host| pool.set(host, [Zombie, Dead]));
+    for (host, is_open) in (1..SIZE).flat_map(|host| [(host, true), (host, false)]) {
+        pool.set_window(host, is_open);
+        pool.starts(1);
+        let (fleet, targets) = (
+            pool.actor.live.fleet.load(),
+            pool.actor.runner.rule_targets.load_full().unwrap(),
+        );
+        for ((_, target), serves) in fleet.iter().zip(&mut serves) {
+            let word = check.word_for(&Subject::Target(fleet.id_of(target)), Zombie, &targets);
+            *serves = word == "up 100%" || word.is_empty() && *serves;
+        }
+        let drained = serves.iter().filter(|serves| !**serves).count();
+        assert_eq!(drained, 1 + usize::from(is_open), "{host}: {serves:?}");
     }
 }
 
