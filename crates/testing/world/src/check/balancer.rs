@@ -69,3 +69,19 @@ fn due(truth: &Truth<'_>, now: Seconds) -> Set {
         0
     }
 }
+
+#[test]
+fn balancer_that_drops_no_host_breaks_the_promise_within_the_limit() {
+    for (fault, expected) in [
+        ("shutdown db-1", Some(60 + DEADLINE)),
+        ("power-off db-1+db-2+db-3", Some(60 + DEADLINE)),
+        ("stop-postgres db-1", Some(60 + DEADLINE)),
+        ("power-off db-1+db-2+db-3+db-4", None),
+    ] {
+        let scenario = format!("monitors=1\n01:00 {fault} for=02:00")
+            .parse()
+            .unwrap();
+        let violation = check(&Truth::new(&scenario, 150), &[*DATABASES; 150]);
+        assert_eq!(violation.map(|own| own.at), expected, "{fault}");
+    }
+}
