@@ -1,5 +1,6 @@
 //! A scenario: the settings of the monitors, and the faults that befall the world.
 
+mod dice;
 mod fault;
 mod generate;
 mod stories;

@@ -4,8 +4,22 @@
 
 use heartprobe_live::readings::TargetReading;
 use heartprobe_rows::recent_pings::PingResult;
+use serde::{Deserialize, Serialize};
 
-use super::targets::PingMark;
+/// What became of a scheduled ping.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum PingMark {
+    /// The reply came within the timeout.
+    Answered,
+    /// The reply came after the timeout.
+    Overdue,
+    /// The monitor could not send the ping, or could not receive at that time.
+    Unsent,
+    /// No reply came. A mark of a later release is read as this one.
+    #[serde(other)]
+    Missed,
+}
 
 /// Returns the last round-trip time, s.
 pub(super) fn rtt(reading: &TargetReading<'_>) -> Option<f64> {

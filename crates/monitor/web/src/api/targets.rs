@@ -20,6 +20,7 @@ use heartprobe_verdicts::cause::Cause;
 use probe_common::index::{ServiceIndex, TargetIndex};
 use serde::{Deserialize, Serialize};
 
+pub use super::measures::PingMark;
 use super::{
     answer, measures,
     paging::PagingReport,
@@ -103,21 +104,6 @@ pub struct TargetSummary {
     /// was overdue or unsent.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ping_results: Vec<PingMark>,
-}
-
-/// What became of a scheduled ping.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum PingMark {
-    /// The reply came within the timeout.
-    Answered,
-    /// The reply came after the timeout.
-    Overdue,
-    /// The monitor could not send the ping, or could not receive at that time.
-    Unsent,
-    /// No reply came. A mark of a later release is read as this one.
-    #[serde(other)]
-    Missed,
 }
 
 /// What became of pings.

@@ -6,8 +6,8 @@
 
 use rand::{RngExt as _, SeedableRng as _, rngs::SmallRng, seq::IndexedRandom as _};
 
-use super::{Event, Fault, MinUp, Scenario, Seconds, Settings, stories};
-use crate::fleet::{ALL, HOSTS, IN_GROUP, Set, members};
+use super::{Event, Fault, MinUp, Scenario, Seconds, Settings, dice::Dice, stories};
+use crate::fleet::{ALL, HOSTS, IN_GROUP, Set};
 
 impl Scenario {
     pub fn random(seed: u64) -> Self {
@@ -56,21 +56,7 @@ impl Scenario {
     }
 }
 
-pub struct Dice(SmallRng);
-
 impl Dice {
-    pub fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
-        *choices.choose(&mut self.0).expect("there is a choice")
-    }
-
-    pub fn member(&mut self, set: Set) -> usize {
-        self.pick(&members(set).collect::<Vec<_>>())
-    }
-
-    pub fn between(&mut self, min: Seconds, max: Seconds) -> Seconds {
-        self.0.random_range(min..=max)
-    }
-
     fn duration(&mut self, ranges: &[(Seconds, Seconds)]) -> Seconds {
         let (min, max) = self.pick(ranges);
         self.0.random_range(min..=max)

@@ -1,6 +1,6 @@
 //! Sequences of events that chance would hardly produce, with random hosts, times and monitors.
 
-use super::{Event, Fault, MinUp, Scenario, Seconds, Settings, generate::Dice};
+use super::{Event, Fault, MinUp, Scenario, Seconds, Settings, dice::Dice};
 use crate::fleet::{
     ALL, CACHES, DATABASES, HOSTS, IN_GROUP, IN_RACK, SWITCHES, Set, members, with_label,
 };
