@@ -4,7 +4,7 @@ use std::{collections::VecDeque, sync::Arc};
 
 use heartprobe_fleet::{Class, Fleet, FleetChange, Identity, Probe};
 use heartprobe_time::Moment;
-use heartprobe_verdicts::{cause::Cause, verdict::PingState};
+use heartprobe_verdicts::verdict::PingState;
 use probe_common::{
     address::Address,
     host::short_identity,
@@ -13,7 +13,9 @@ use probe_common::{
 };
 
 use super::{
-    Prober, Report,
+    Prober,
+    judging::rival_of,
+    report::Report,
     share::{BeatTargets, ProberShare},
 };
 
@@ -75,55 +77,61 @@ impl Prober {
         if self.has_settled() {
             // The first fleet has a step for each target.
             self.changes.steps.shrink_to_fit();
-            let ProberShare { prober, of } = self.share;
-            self.observed.probers.set_shared(prober, of);
+            let ProberShare { prober, of } = self.context.share;
+            self.context.observed.probers.set_shared(prober, of);
+        }
+        // The fleet before the first one has no group.
+        self.heartbeats.is_incomplete = !self.has_settled() || self.context.fleet.groups.is_empty();
+        if !self.heartbeats.is_incomplete {
+            let probers = &self.context.observed.probers;
+            probers.set_settled(self.context.share.prober, self.context.fleet.version);
         }
     }
 
     /// Returns whether this prober is new, and others have not released its targets yet. Two probers must never judge the same target:
     /// their missed pings would add up, and the older verdict could be published last.
     pub(super) fn awaits_targets(&self) -> bool {
-        let ProberShare { prober, of } = self.share;
-        self.fleet.groups.is_empty() && !self.observed.probers.have_shared(prober, of)
+        let ProberShare { prober, of } = self.context.share;
+        self.context.fleet.groups.is_empty()
+            && !self.context.observed.probers.have_shared(prober, of)
     }
 
     /// Starts a transition. The old classes keep their numbers, so a target is pinged as before until its step is taken.
     fn begin(&mut self, transition: Transition) {
         match transition {
             Transition::Fleet(fleet, steps) => {
-                self.classes = fleet.classes.iter().map(Class::probe_policy).collect();
+                self.context.classes = fleet.classes.iter().map(Class::probe_policy).collect();
                 self.follow_ups.confirmations.set_classes(&fleet.classes);
-                self.services.part = fleet.part.clone();
-                self.services.sources.shared_names = fleet.shared_names().clone();
-                self.services.shared_addresses = fleet.shared_addresses().clone();
+                self.heartbeats.set_fleet(&fleet);
                 self.follow_ups.rejections.forget_addresses();
                 self.changes.steps = steps;
                 // The reader of the reports frees the old fleet. With a million targets that would delay pings.
                 self.reports.push(Report::Fleet(fleet.clone()));
-                self.fleet = fleet;
+                self.context.fleet = fleet;
             }
             Transition::ProberShare(share) => {
-                self.share = share;
-                let all = self.fleet.iter();
+                self.context.share = share;
+                let all = self.context.fleet.iter();
                 self.changes.steps = all.map(|(number, _)| FleetChange::Change(number)).collect();
             }
         }
-        let beating = BeatTargets::of(&self.fleet, self.share);
+        let beating = BeatTargets::of(&self.context.fleet, self.context.share);
         self.changes.beating_before = std::mem::replace(&mut self.changes.beating, beating);
     }
 
     /// Returns whether a target belongs to this prober.
     fn is_own(&self, index: TargetIndex) -> bool {
-        self.fleet.target(index).is_some_and(|target| {
-            let beats = !self.fleet.class_of(target).pinged || self.changes.beating.has(index);
-            self.share.has(index, beats)
+        self.context.fleet.target(index).is_some_and(|target| {
+            let beats =
+                !self.context.fleet.class_of(target).pinged || self.changes.beating.has(index);
+            self.context.share.has(index, beats)
         })
     }
 
     /// Returns whether a removed target belonged to this prober.
     fn was_own(&self, target: TargetIndex) -> bool {
         let beats = !self.is_pinged(target) || self.changes.beating_before.has(target);
-        self.share.has(target, beats)
+        self.context.share.has(target, beats)
     }
 
     /// Updates row, state and schedule of one target, and its services, and then judges it. All other targets keep theirs.
@@ -143,23 +151,23 @@ impl Prober {
                 if is_own {
                     self.move_target(target, now);
                 } else {
-                    self.schedule.remove(target);
+                    self.context.schedule.remove(target);
                 }
                 is_own
             }
             FleetChange::Remove(target) => {
-                self.schedule.remove(target);
-                self.follow_ups.detours.forget(target);
+                self.context.schedule.remove(target);
+                self.detours.forget(target);
                 if self.was_own(target) {
-                    self.observed.target_states.clear(target);
-                    self.observed.paths.clear(target);
-                    self.observed.quality.clear(target);
-                    self.observed.connections.clear(target);
-                    self.observed.rtt_histograms.clear(target);
-                    self.observed.recent_pings.clear(target);
-                    self.observed.table.clocks()[target].clear();
-                    self.observed.table.hosts()[target].clear();
-                    self.observed.table.rows()[target].clear();
+                    self.context.observed.target_states.clear(target);
+                    self.context.observed.paths.clear(target);
+                    self.context.observed.quality.clear(target);
+                    self.context.observed.connections.clear(target);
+                    self.context.observed.rtt_histograms.clear(target);
+                    self.context.observed.recent_pings.clear(target);
+                    self.context.observed.table.clocks()[target].clear();
+                    self.context.observed.table.hosts()[target].clear();
+                    self.context.row(target).clear();
                 }
                 false
             }
@@ -181,10 +189,10 @@ impl Prober {
             self.follow_ups.witnesses.forget(target);
             if !matches!(step, FleetChange::Change(_)) {
                 self.follow_ups.rejections.forget(target);
-                self.follow_ups.excused.remove(&target);
+                self.excused.remove(&target);
             }
             if is_own {
-                self.conclude(target, self.observed.target_states.get(target), now);
+                self.conclude(target, self.context.observed.target_states.get(target), now);
             }
         }
         taken
@@ -193,7 +201,7 @@ impl Prober {
     /// Gives a target that stays its new address and class.
     fn move_target(&mut self, target: TargetIndex, now: Moment) {
         let before = self.is_pinged(target);
-        let fleet = self.fleet.clone();
+        let fleet = self.context.fleet.clone();
         let probe = |class: ClassIndex| fleet.classes[class.get()].probe;
         self.place(target, now, |row, address, class| {
             if row.address() != address || probe(row.class()) != probe(class) {
@@ -206,15 +214,18 @@ impl Prober {
         });
         if !before && self.is_pinged(target) {
             // The state by beats holds until pings show another one.
-            let opinion = self.observed.target_states.opinion(target);
+            let opinion = self.context.observed.target_states.opinion(target);
             let ping_state = PingState::in_state(opinion.state);
-            self.observed.target_states.set(target, ping_state, opinion);
+            self.context
+                .observed
+                .target_states
+                .set(target, ping_state, opinion);
         }
     }
 
     fn is_pinged(&self, target: TargetIndex) -> bool {
-        let class = self.observed.table.rows()[target].class();
-        self.fleet.classes[class.get()].pinged
+        let class = self.context.row(target).class();
+        self.context.fleet.classes[class.get()].pinged
     }
 
     /// Writes address and class into the row of a target, and schedules it.
@@ -224,76 +235,46 @@ impl Prober {
         now: Moment,
         write: impl FnOnce(&Row, Option<(Address, u16)>, ClassIndex),
     ) {
-        let Some(target) = self.fleet.target(index) else {
+        let Some(target) = self.context.fleet.target(index) else {
             return;
         };
         let address = target.address.map(|at| (at.ip().into(), at.port()));
-        let row = &self.observed.table.rows()[index];
+        let row = self.context.row(index);
         // With a new address, the inventory or DNS may have given the name to another host.
         let has_moved = row
             .address()
             .zip(address)
             .is_some_and(|(old, new)| old != new);
         write(row, address, target.class);
-        let check = &self.observed.table.hosts()[index];
+        let check = &self.context.observed.table.hosts()[index];
         check.set_expected(match Identity::of(target) {
             Identity::Name(..) => short_identity(&target.host()),
             Identity::Address(_) => 0,
         });
-        let class = self.fleet.class_of(target);
+        let class = self.context.fleet.class_of(target);
         if has_moved || !class.pinged || class.probe != Probe::Heartprobe {
             check.clear();
         }
-        check.refuse_only(self.rival_of(index));
-        if !self.ports.is_round_of(self.share.prober, row.round()) {
-            row.set_round(self.ports.first_round(self.share.prober));
+        check.refuse_only(rival_of(&self.context, index));
+        if !self
+            .context
+            .ports
+            .is_round_of(self.context.share.prober, row.round())
+        {
+            row.set_round(self.context.ports.first_round(self.context.share.prober));
         }
         if class.pinged {
             let interval = class.interval.as_nanos() as u64;
-            self.schedule.set(index, interval, now);
+            self.context.schedule.set(index, interval, now);
         } else {
-            self.schedule.remove(index);
+            self.context.schedule.remove(index);
         }
     }
 
-    fn place_service(&mut self, index: ServiceIndex, now: Moment) {
-        if self.share.prober != 0 {
-            return;
-        }
-        let service = self.fleet.service(index).and_then(|service| {
-            let host = self.fleet.host_of(service)?;
-            Some((service, host.address.map(|at| at.ip()), host.class))
-        });
-        let observed = &self.observed;
-        let before = observed.sessions.state(index);
-        self.services.set(
-            index,
-            service,
-            now,
-            observed.table.rows(),
-            &observed.sessions,
-        );
-        if let Some((service, _, class)) = service
-            && let Some(known) = self.services.get_mut(index)
-        {
-            known.beats_from = self.fleet.classes[class.get()].beats_from;
-            let sources = self.fleet.beat_sources(service);
-            self.services
-                .set_sources(index, sources, observed.table.rows(), &observed.sessions);
-            self.restrict_kernel(index);
-        }
-        let state = observed.sessions.state(index);
-        // A service that is found by another identity starts again.
-        if let Some((service, ..)) = service
-            && state != before
-        {
-            self.reports.push(Report::Opinion {
-                target: service.target,
-                service: Some(index),
-                state,
-                cause: Cause::NoResult,
-                at: now,
-            });
+    fn place_service(&mut self, service: ServiceIndex, now: Moment) {
+        if self.context.share.prober == 0 {
+            let restarted = self.heartbeats.place(&self.context, service, now);
+            self.reports.extend(restarted);
         }
     }
 }
@@ -325,8 +306,9 @@ mod tests {
                 address: Some(([192, 0, 2, host], 4862).into()),
                 ..Target::default()
             };
-            let fleet = Fleet::of_group("g", vec![Some(target)]).succeed(&prober.fleet, &[]);
-            let mut steps = difference(&prober.fleet, &fleet);
+            let fleet =
+                Fleet::of_group("g", vec![Some(target)]).succeed(&prober.context.fleet, &[]);
+            let mut steps = difference(&prober.context.fleet, &fleet);
             steps.push(FleetChange::Change(TargetIndex(0)));
             prober.set_fleet(Arc::new(fleet), steps);
             prober.change(Moment(0));
@@ -365,7 +347,8 @@ mod tests {
         });
         let targets = |prober: &Prober| {
             let all = (0..200).map(TargetIndex);
-            all.filter(|&target| prober.schedule.has(target)).count()
+            all.filter(|&target| prober.context.schedule.has(target))
+                .count()
         };
         old.set_fleet(fleet.clone(), difference(&Fleet::default(), &fleet));
         old.change(Moment(0));

@@ -20,7 +20,7 @@ use probe_common::{index::TargetIndex, row::PingAnswer};
 use super::{
     Prober,
     rotation::{self, PORT_REST},
-    send::PingReason,
+    sending::PingReason,
 };
 
 /// After this many missed trials, the old port rests before each further one.
@@ -110,9 +110,9 @@ fn rest(missed_trials: u8, interval: Duration) -> Duration {
 impl Prober {
     /// Changes the port of a target that has now `missed` pings in a row, if that is due.
     pub(super) fn rotate(&mut self, target: TargetIndex, missed: u32, now: Moment) {
-        let row = &self.observed.table.rows()[target];
-        let class = &self.fleet.classes[row.class().get()];
-        let detours = &mut self.follow_ups.detours;
+        let row = self.context.row(target);
+        let class = self.context.class(row);
+        let detours = &mut self.detours;
         let mut detour = detours.take(target).unwrap_or(Detour {
             home: row.round(),
             refuge: row.round(),
@@ -121,15 +121,15 @@ impl Prober {
         if missed == 1 && detour.is_last_miss_a_trial {
             detour.missed_trials = detour.missed_trials.saturating_add(1);
             detour.next_trial = now + rest(detour.missed_trials, class.interval);
-        } else if rotation::is_due(missed, self.ports.paths, class) {
-            detour.refuge = self.ports.next_round(detour.refuge);
+        } else if rotation::is_due(missed, self.context.ports.paths, class) {
+            detour.refuge = self.context.ports.next_round(detour.refuge);
         }
         // An interruption is what leaves stale sessions behind.
         if missed > 1 {
             detour.next_trial = now + rest(detour.missed_trials.max(QUICK_TRIALS), class.interval);
         }
         row.set_round(detour.refuge);
-        let may_return = self.ports.paths <= 1
+        let may_return = self.context.ports.paths <= 1
             && class.retries
             && !class.probe.is_connection()
             && missed < class.policy.dead_after;
@@ -145,12 +145,12 @@ impl Prober {
         reason: PingReason,
         clock: &dyn Clock,
     ) {
-        if self.follow_ups.detours.all.is_empty() {
+        if self.detours.all.is_empty() {
             return;
         }
         let now = clock.monotonic();
         let may_try = reason == PingReason::Schedule && !self.follow_ups.retries.are_scarce(now);
-        let (detours, rows) = (&mut self.follow_ups.detours, self.observed.table.rows());
+        let (detours, rows) = (&mut self.detours, self.context.observed.table.rows());
         for &target in targets {
             let Some(detour) = detours.get_mut(target) else {
                 continue;

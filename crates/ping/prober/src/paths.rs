@@ -7,7 +7,7 @@
 use heartprobe_os::clock::Clock;
 use probe_common::index::TargetIndex;
 
-use super::{Prober, send::PingReason};
+use super::{Prober, sending::PingReason};
 
 impl Prober {
     /// Steers the pings that are about to leave.
@@ -17,11 +17,14 @@ impl Prober {
         reason: PingReason,
         clock: &dyn Clock,
     ) {
-        if self.ports.paths <= 1 {
+        if self.context.ports.paths <= 1 {
             return;
         }
         let is_scarce = self.follow_ups.retries.are_scarce(clock.monotonic());
-        let (rows, paths) = (self.observed.table.rows(), &self.observed.paths);
+        let (rows, paths) = (
+            self.context.observed.table.rows(),
+            &self.context.observed.paths,
+        );
         for &target in targets {
             let row = &rows[target];
             let unanswered = row.sent().wrapping_sub(row.pong().0);
@@ -31,11 +34,11 @@ impl Prober {
             };
             // A missed confirming ping counts towards a death, and its path may be the next in
             // turn. If no retry can make up for that, the verdict comes before the figure.
-            let class = &self.fleet.classes[row.class().get()];
+            let class = self.context.class(row);
             let lacks_retries = class.confirm_interval.is_some() && (is_scarce || !class.retries);
             let last = paths.last_sent(target);
             // A path can repeat if the silence did not begin with a scheduled ping.
-            let repeats = reason != PingReason::Schedule && path % self.ports.paths == last;
+            let repeats = reason != PingReason::Schedule && path % self.context.ports.paths == last;
             if unanswered == 1 && reason != PingReason::Schedule && !lacks_retries {
                 // Engines with raw frames send this ping through a socket. On a dead path, that
                 // check could not show that the raw frames are at fault.
@@ -43,7 +46,7 @@ impl Prober {
             } else if unanswered > 0 && (lacks_retries || repeats) {
                 path = last.wrapping_sub(1);
             }
-            let round = (self.ports).steer(row.round(), row.sent().wrapping_add(1), path);
+            let round = (self.context.ports).steer(row.round(), row.sent().wrapping_add(1), path);
             if round != row.round() {
                 row.set_round(round);
             }

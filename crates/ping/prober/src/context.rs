@@ -1,0 +1,127 @@
+//! What every part of a prober may read: its targets, and the state of this machine's network.
+
+use std::{hint::black_box, net::SocketAddr, sync::Arc};
+
+use heartprobe_fleet::{Class, Fleet};
+use heartprobe_metrics::MonitorMetrics;
+use heartprobe_net::network::Link;
+use heartprobe_rows::{
+    Observed,
+    in_flight::PingInFlight,
+    outages::{LocalOutages, Port},
+};
+use probe_common::{
+    index::{InterfaceIndex, ServiceIndex, TargetIndex},
+    maps::ProbePolicy,
+    ports::Ports,
+    row::Row,
+};
+
+use crate::{schedule::Schedule, share::ProberShare};
+
+/// The parts of a prober get a shared reference to it. Only the prober changes its fields.
+pub(crate) struct Context {
+    // Results for other threads.
+    pub(crate) observed: Arc<Observed>,
+    pub(crate) metrics: Arc<MonitorMetrics>,
+
+    // What to probe.
+    pub(crate) ports: Ports,
+    pub(crate) fleet: Arc<Fleet>,
+    pub(crate) classes: Arc<[ProbePolicy]>,
+    pub(crate) share: ProberShare,
+    pub(crate) schedule: Schedule,
+
+    // Whether this machine can send and receive.
+    pub(crate) links: Vec<Link>,
+    /// The interface of each next hop.
+    pub(crate) interfaces: Arc<[InterfaceIndex]>,
+    pub(crate) outages: LocalOutages,
+}
+
+impl Context {
+    pub(crate) fn new(
+        observed: Arc<Observed>,
+        metrics: Arc<MonitorMetrics>,
+        ports: Ports,
+        share: ProberShare,
+    ) -> Self {
+        Self {
+            observed,
+            metrics,
+            ports,
+            fleet: Arc::default(),
+            classes: Arc::default(),
+            share,
+            schedule: Schedule::new(),
+            links: Vec::new(),
+            interfaces: Arc::default(),
+            outages: LocalOutages::default(),
+        }
+    }
+
+    #[inline]
+    pub(crate) fn row(&self, target: TargetIndex) -> &Row {
+        &self.observed.table.rows()[target]
+    }
+
+    #[inline]
+    pub(crate) fn class(&self, row: &Row) -> &Class {
+        &self.fleet.classes[row.class().get()]
+    }
+
+    /// Returns whether this prober still has a target. If not, another prober judges it.
+    #[inline]
+    pub(crate) fn has_target(&self, target: TargetIndex) -> bool {
+        self.share.of == 1 || self.schedule.has(target)
+    }
+
+    /// Returns whether this machine may have lost a ping or its pong.
+    pub(crate) fn may_have_lost(&self, row: &Row, flight: PingInFlight) -> bool {
+        let interface = self.interface(row);
+        let is_ipv6 = row.address().is_some_and(|(ip, _)| ip.v4().is_none());
+        let ports = &self.ports;
+        // The target may use other ports since then.
+        [row.round(), ports.previous_round(row.round())]
+            .into_iter()
+            .map(|round| ports.steer(round, flight.seq, self.path(row, flight)))
+            .filter_map(|round| ports.port(usize::from(is_ipv6), round, flight.seq))
+            .any(|number| {
+                let port = Port { is_ipv6, number };
+                self.outages
+                    .may_have_lost(interface, row.ingress(), port, flight.at)
+            })
+    }
+
+    #[inline]
+    pub(crate) fn path(&self, row: &Row, flight: PingInFlight) -> u8 {
+        let current = || self.ports.path_in(row.round(), flight.seq);
+        flight.path.unwrap_or_else(current)
+    }
+
+    /// Returns the interface that the target's pings leave by.
+    pub(crate) fn interface(&self, row: &Row) -> InterfaceIndex {
+        let interface = self.interfaces.get(row.hop().get());
+        interface.copied().unwrap_or_default()
+    }
+
+    pub(crate) fn service_name(&self, service: ServiceIndex) -> Arc<str> {
+        let service = self.fleet.service(service);
+        service.map_or_else(Arc::default, |service| service.name.clone())
+    }
+}
+
+/// Loads rows and states into the CPU's cache side by side, which is faster than one after the other.
+pub(crate) fn prefetch(observed: &Observed, targets: impl Iterator<Item = TargetIndex>) {
+    let rows = observed.table.rows();
+    for target in targets {
+        black_box(rows[target].sent());
+        black_box(observed.target_states.get(target));
+    }
+}
+
+/// Returns where the pings of a target go.
+pub(crate) fn address(row: &Row) -> Option<SocketAddr> {
+    let (address, port) = row.address()?;
+    Some(SocketAddr::new(address.ip(), port))
+}

@@ -1,0 +1,333 @@
+//! Beats that arrive at the sockets: which service each belongs to, whether it counts, and the answer to its sender.
+//!
+//! If no target has the heartbeat's host name, the monitor looks for a target that has this service
+//! and the heartbeat's source address. Configured names take precedence, and a service accepts only
+//! one unknown name at a time. A sender that was matched at one address is accepted at another only
+//! after it has stopped sending from the first. A renamed host takes over its service as soon as
+//! the heartbeats of its old name are overdue, unless its new name is another target's.
+
+use std::{net::IpAddr, sync::Arc};
+
+use heartprobe_fleet::{Adopted, BeatsFrom, Part};
+use heartprobe_rows::{engine::Arrival, sessions::Sessions};
+use heartprobe_time::Moment;
+use heartprobe_verdicts::{state_query, verdict::State};
+use probe_common::{
+    beat::{Beat, BeatFate},
+    index::{ServiceIndex, TargetIndex},
+    row::{
+        Row,
+        session::{sender_nanos, sender_time},
+    },
+    wire::Message,
+};
+
+use super::{Heartbeats, sources::Attribution, warnings::BeatWarning};
+
+/// How many interfaces are remembered by which beats have arrived: containers add and remove them often.
+const INTERFACES: usize = 64;
+
+impl Heartbeats {
+    /// Judges a beat that arrived at a socket with a valid tag, and records it if it counts. Also returns the answer, if its
+    /// sender asked for one.
+    pub(crate) fn receive(
+        &mut self,
+        beat: &Beat,
+        arrival: Arrival,
+        rows: &[Row],
+        sessions: &Sessions,
+    ) -> (BeatFate, Option<Message>) {
+        let source = arrival.source.ip().to_canonical();
+        let number = match self.attribute(beat, arrival, rows, sessions) {
+            Some(Attribution::Service(number)) => Some(number),
+            Some(Attribution::Nobody(fate)) => {
+                return (fate, self.answer(beat.message(), fate, None));
+            }
+            None => self.find(beat, source, arrival.at, rows, sessions),
+        };
+        if let Some(service) = number
+            && self.get(service).is_some_and(|known| !known.admits(source))
+            && !sessions.relays.contain(source)
+        {
+            self.warnings
+                .add(BeatWarning::WrongSource { service, source }, arrival.at);
+            return (BeatFate::Forged, None);
+        }
+        let is_query = beat.message().seq == 0;
+        let is_elsewhere = |part: &Arc<Part>| part.is_elsewhere(beat.identity()[0], source);
+        let fate = match number {
+            _ if !is_query && self.is_copy(beat, number, arrival.at, rows, sessions) => {
+                BeatFate::Rival
+            }
+            // Senders beat to all monitors, and this service belongs to another monitor's shard.
+            None if self.part.as_ref().is_some_and(is_elsewhere) => BeatFate::Ok,
+            // The service may be configured, so neither the log nor its sender must say otherwise.
+            None if self.is_incomplete => return (BeatFate::Stranger, None),
+            None if !is_query => {
+                self.report_unknown(beat, source, arrival.at);
+                BeatFate::Stranger
+            }
+            // A sender that is not configured would be adopted.
+            None if !self.unknown.are_adopted() => BeatFate::Stranger,
+            Some(number) if !is_query => self.record(number, beat, arrival, rows, sessions),
+            _ => BeatFate::Duplicate,
+        };
+        if let Some(number) = number
+            && let Some(known) = self.get(number)
+        {
+            sessions.remember(number, &known.memory);
+        }
+        let row = number.map(|number| sessions.row(rows, number));
+        let mut answer = self.answer(beat.message(), fate, number.zip(row));
+        if let Some(number) = number.filter(|_| is_query) {
+            answer = answer.map(|own| state_query::with_state(own, sessions.state(number)));
+        }
+        (fate, answer)
+    }
+
+    /// Returns the answer to a beat, if its sender asked for one.
+    fn answer(
+        &mut self,
+        beat: &Message,
+        fate: BeatFate,
+        service: Option<(ServiceIndex, &Row)>,
+    ) -> Option<Message> {
+        if !beat.wants_ack() {
+            return None;
+        }
+        if !beat.wants_details() {
+            return fate.is_recorded().then(|| beat.ack());
+        }
+        let adopts = self.unknown.are_adopted();
+        let known =
+            service.and_then(|(number, row)| Some((self.get_mut(number)?, row.newest_beat(), row)));
+        match (fate, known) {
+            (fate, Some((known, newest, _))) if fate.is_recorded() => {
+                let limits = known.policy.limits(newest.session);
+                let [interval, session] = [limits.interval, limits.timeout]
+                    .map(|time| u32::try_from(time / 1_000_000).unwrap_or(0));
+                Some(beat.ack_expecting(interval, session))
+            }
+            (BeatFate::Stale, Some((known, _, row))) => Some(Message {
+                time: sender_nanos(known.senders(row).latest(beat.boot)),
+                ..beat.refusal(fate)
+            }),
+            (BeatFate::Ok, _) => Some(beat.ack_elsewhere()),
+            (fate, _) if fate.is_recorded() => Some(beat.ack()),
+            // It may be adopted in a moment.
+            (BeatFate::Stranger, _) if adopts => None,
+            (fate, _) => Some(beat.refusal(fate)),
+        }
+    }
+
+    fn record(
+        &mut self,
+        number: ServiceIndex,
+        beat: &Beat,
+        arrival: Arrival,
+        rows: &[Row],
+        sessions: &Sessions,
+    ) -> BeatFate {
+        let row = sessions.row(rows, number);
+        let message = beat.message();
+        if message.announces_restart()
+            && let Some(known) = self.get_mut(number)
+        {
+            let is_others = match row.session() {
+                0 => sessions.state(number) == State::Dead,
+                epoch => epoch != message.epoch && !known.memory.senders.is_retired(message.epoch),
+            };
+            if is_others {
+                return known.announce(message, row, arrival.at);
+            }
+        }
+        if self
+            .get(number)
+            .is_some_and(|known| known.name == beat.identity())
+        {
+            self.drop_alias(number, rows, sessions);
+        } else if row.identity() != beat.identity() {
+            self.set_alias(number, beat.identity(), rows, sessions);
+        }
+        let applied = beat.apply(row, arrival.at.0);
+        let fate = applied.unwrap_or_else(|_| self.open(number, beat, arrival, row, sessions));
+        if fate.is_recorded() && !self.interfaces.contains(&arrival.interface) {
+            self.interfaces.truncate(INTERFACES - 1);
+            self.interfaces.insert(0, arrival.interface);
+        }
+        if fate.is_recorded()
+            && let Some(known) = self.get_mut(number)
+        {
+            known.arrival = Some(arrival);
+            if known.name == beat.identity() {
+                sessions.set_named(number, true);
+            }
+            let is_newest = row.newest_beat().seq == message.seq;
+            if fate == BeatFate::Ok && is_newest {
+                sessions.key(number).set(arrival.key);
+            }
+            let restarts = message.announces_restart() && fate == BeatFate::Ok;
+            if restarts && is_newest {
+                let restart = &mut Arc::make_mut(&mut known.memory).restart;
+                restart.announce(message.target, message.seq, arrival.at);
+            }
+            if message.reports_failure() && is_newest {
+                Arc::make_mut(&mut known.memory).failed = message.seq;
+            }
+            let is_news = (restarts || message.reports_failure()) && is_newest;
+            if is_news && self.opened.last() != Some(&number) {
+                self.opened.push(number);
+            }
+        }
+        fate
+    }
+
+    /// Returns the target that has services under this host's identity.
+    fn target_of(&self, host: u64) -> Option<TargetIndex> {
+        let mut names = self.names.range([host, 0]..=[host, u64::MAX]);
+        let (_, &number) = names.next()?;
+        Some(self.get(number)?.target)
+    }
+
+    /// Finds the service of a beat by its identity, or else by its source address. The address
+    /// counts only if the sender's name is no other target's, and the service has no other sender.
+    /// If several hosts have the same address, the choice is the same after every reload.
+    fn find(
+        &self,
+        beat: &Beat,
+        source: IpAddr,
+        now: Moment,
+        rows: &[Row],
+        sessions: &Sessions,
+    ) -> Option<ServiceIndex> {
+        if let Some(&number) = self.names.get(&beat.identity()) {
+            return Some(number);
+        }
+        let [host, service] = beat.identity();
+        let target = self.target_of(host);
+        let rank = |number: ServiceIndex| {
+            let row = sessions.row(rows, number);
+            let is_known =
+                row.identity() == beat.identity() || row.session() == beat.message().epoch;
+            let known = self.get(number)?;
+            let is_named = sessions.is_named(number);
+            let hosts = [known.name[0] as u32, host as u32];
+            if is_named && self.shared_addresses.are_rivals(source, hosts) {
+                return None;
+            }
+            // A renamed host must take over before the session of its old name ends as a death.
+            // `critical` may be too short for that, so the same boot waits only for one late beat.
+            let is_same_boot = row.boot() != 0 && row.boot() == beat.message().boot;
+            let is_overdue = is_same_boot && known.is_late(row.newest_beat(), now)
+                || is_named && sessions.state(number) == State::Critical;
+            let is_free = is_known || is_overdue || row.session() == 0;
+            let is_meant = is_free && target.is_none_or(|target| target == known.target);
+            is_meant.then_some((!is_known, known.name, number))
+        };
+        // A name with many addresses must not take the beats of a host that is listed at one.
+        let is_listed = self.at(source, service).next().is_some();
+        let by_dns = self.sources.at(source, service).filter(|_| !is_listed);
+        let (.., number) = self
+            .at(source, service)
+            .chain(by_dns)
+            .filter_map(rank)
+            .min()?;
+        Some(number)
+    }
+
+    /// Returns whether a beat that matches this service only by its source address is a copy. It is if the sender was found at another
+    /// address and still beats from there, or if the beat is no newer than those from there.
+    fn is_copy(
+        &mut self,
+        beat: &Beat,
+        number: Option<ServiceIndex>,
+        now: Moment,
+        rows: &[Row],
+        sessions: &Sessions,
+    ) -> bool {
+        let Some(&other) = self.aliases.get(&beat.identity()) else {
+            return false;
+        };
+        // Another host must not silence a bound service by using the same name.
+        let own = number.and_then(|number| self.get(number));
+        if own.is_some_and(|own| own.beats_from == BeatsFrom::Target) {
+            return false;
+        }
+        let row = sessions.row(rows, other);
+        let Some(known) = self.get_mut(other).filter(|_| number != Some(other)) else {
+            return false;
+        };
+        let Message {
+            boot, epoch, time, ..
+        } = *beat.message();
+        let beats_there = row.session() == epoch && known.is_running(row.newest_beat(), now);
+        beats_there || !known.senders(row).admit(boot, sender_time(time))
+    }
+
+    /// Opens the session of a new sender, unless its beat is a replay.
+    fn open(
+        &mut self,
+        number: ServiceIndex,
+        beat: &Beat,
+        arrival: Arrival,
+        row: &Row,
+        sessions: &Sessions,
+    ) -> BeatFate {
+        let message = beat.message();
+        let source = arrival.source.ip().to_canonical();
+        let Some(Some(known)) = self.known.get_mut(number.get()) else {
+            return BeatFate::Stranger;
+        };
+        let newest = row.newest_beat();
+        let is_same = known.memory.epoch == message.epoch;
+        let resumes = is_same && message.seq.wrapping_sub(newest.seq).cast_signed() > 0;
+        if is_same && !resumes && known.has_failed(newest) {
+            // Its session ended by that report, not by silence: earlier beats may still arrive.
+            return row.record_beat(message, arrival.at.0);
+        }
+        let senders = known.senders(row);
+        if is_same && !resumes || !senders.admit(message.boot, sender_time(message.time)) {
+            let service = number;
+            self.warnings
+                .add(BeatWarning::Stale { service, source }, arrival.at);
+            return BeatFate::Stale;
+        }
+        let is_back = !is_same && senders.is_retired(message.epoch);
+        // A host has one boot at a time. A boot that began before the last beat of another boot is a second machine, or a replay.
+        let is_second = !is_same
+            && ![0, row.boot()].contains(&message.boot)
+            && message.time > arrival.at.since(Moment(newest.at));
+        if (is_back || is_second) && row.session() != 0 && known.is_running(newest, arrival.at) {
+            let senders = known.senders(row);
+            senders.remember(message.boot, sender_time(message.time));
+            let timeout = known.policy.limits(newest.session).timeout;
+            if let Some(sources) = known.record_duplicate(source, timeout, arrival.at) {
+                let service = number;
+                self.warnings.add(
+                    BeatWarning::DuplicateSenders { service, sources },
+                    arrival.at,
+                );
+            }
+            return BeatFate::Rival;
+        }
+        if known.begin(message, is_back, row, arrival.at) {
+            sessions.count_restart(number);
+        }
+        sessions.set_lost(number, known.lost_before);
+        self.opened.push(number);
+        BeatFate::Ok
+    }
+
+    fn report_unknown(&mut self, beat: &Beat, source: IpAddr, now: Moment) {
+        if self.unknown.are_adopted() {
+            self.unknown.report(Adopted {
+                identity: beat.identity(),
+                source,
+            });
+        } else {
+            let knows_host = self.target_of(beat.identity()[0]).is_some();
+            let warning = BeatWarning::UnknownService { source, knows_host };
+            self.warnings.add(warning, now);
+        }
+    }
+}

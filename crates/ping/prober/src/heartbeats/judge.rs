@@ -1,0 +1,307 @@
+//! Judges services by their beats: each when its session could have changed, by one look at its row.
+//!
+//! A sender that asks for no acks cannot know that a heartbeat was lost, so the monitor extends its
+//! session instead. The session lasts two `beat_interval`s longer for each lost ping among the
+//! host's last 60, and at most ten `beat_interval`s longer. On a lossy path, the death of such a
+//! service is therefore found later, by up to 50 s with the defaults. The monitor does not extend
+//! sessions of an hour or more, sessions of dead hosts, or any session with `retries: off`.
+//!
+//! When a session ends, its row is closed, so that the next beat arrives at the sockets and is
+//! noticed at once.
+
+use std::time::Duration;
+
+use heartprobe_rows::outages::Port;
+use heartprobe_time::{Moment, nanos};
+use heartprobe_verdicts::{
+    cause::Cause,
+    session::{CarriedSilence, Silence, SilenceLimits, judge},
+    verdict::{Outcome, State},
+};
+use probe_common::index::{InterfaceIndex, ServiceIndex, TargetIndex};
+
+use super::{Heartbeats, ServiceSession};
+use crate::{context::Context, follow_ups::Parents, report::Report};
+
+/// How often a dead service is compared with its namesakes.
+const NAMESAKE_RECHECK: Duration = Duration::from_secs(2);
+
+/// How long a doubt is reported. It must outlast the time between two checks of a service.
+const DOUBT_REPORTED: Duration = Duration::from_secs(15);
+
+/// What is left to do after a service was judged.
+pub(crate) struct Judgement {
+    /// The service's host, whose opinion may have changed.
+    pub(crate) host: TargetIndex,
+    pub(crate) report: Option<Report>,
+    /// Whether the service would be dead, had the links been checked.
+    pub(crate) awaits_link_check: bool,
+    /// The interface of its beats, if that cannot receive.
+    pub(crate) failed_interface: Option<InterfaceIndex>,
+}
+
+impl Heartbeats {
+    /// Judges one service. `is_checked`: the links were read after its session had run out.
+    pub(crate) fn judge(
+        &mut self,
+        context: &Context,
+        parents: Parents<'_>,
+        service: ServiceIndex,
+        now: Moment,
+        is_checked: bool,
+    ) -> Option<Judgement> {
+        let observed = &*context.observed;
+        let row = observed.sessions.row(observed.table.rows(), service);
+        let (before, newest) = (observed.sessions.state(service), row.newest_beat());
+        let known = self.get(service)?;
+        let (target, is_new) = (known.target, Moment(newest.at) > known.checked);
+        let mut limits = known.limits(newest, before);
+        limits.timeout += allowance_for_loss(context, known, limits);
+        let has_failed = known.has_failed(newest);
+        let lacks_address = known.lacks_address();
+        let is_in_doubt = self.is_in_doubt(service, now, observed.table.rows(), &observed.sessions);
+        // No beat of its own wakes a dead service whose sender returns at another address.
+        let recheck = known.claim().map(|_| nanos(NAMESAKE_RECHECK));
+        let is_planned = known.memory.restart.until(newest.seq) > now;
+        let interface = self.beat_interface(context, known, Moment(newest.at));
+        let (mut silence, carried) =
+            silence(context, known, interface, Moment(newest.at), limits, now);
+        silence.restarts = known.memory.restart.is_announced_by(newest.seq);
+        let answered = self
+            .hosts
+            .get(target)
+            .map_or(Moment(0), |host| host.answered);
+        let timeout = parents.fatal_silence(target, answered, silence, limits, now);
+        let awaits_first_beat = before == State::Pending && silence.counted < limits.timeout;
+        let is_hidden = timeout.is_none() || lacks_address || is_in_doubt && !awaits_first_beat;
+        observed
+            .sessions
+            .set_silence(service, carried.filter(|_| !is_hidden), now);
+        let (mut after, again) = if has_failed {
+            (State::Dead, None)
+        } else {
+            let outage = silence.outage || is_hidden;
+            let timeout = timeout.unwrap_or(limits.timeout);
+            judge(
+                if is_in_doubt && is_hidden {
+                    State::Unknown
+                } else {
+                    before
+                },
+                Silence { outage, ..silence },
+                SilenceLimits { timeout, ..limits },
+            )
+        };
+        if is_in_doubt && after == State::Unknown {
+            observed
+                .sessions
+                .set_ambiguous(service, now + DOUBT_REPORTED);
+        }
+        let is_silent = after == State::Dead && before != State::Dead && !has_failed;
+        if is_silent && !is_checked {
+            after = before;
+        }
+        self.watch(service, row, before, limits, &observed.sessions, now);
+        if is_new {
+            self.restrict_kernel(context, service);
+            set_health(context, target, row.health(), row.boot());
+        }
+        if let Some(again) = again.or(recheck) {
+            self.schedule_check(service, now + again);
+        }
+        if after == State::Dead {
+            row.close_session();
+        }
+        let is_back = before == State::Critical && after == State::Up;
+        let mut is_from_peer = false;
+        if let Some(known) = self.get_mut(service) {
+            is_from_peer = std::mem::take(&mut known.is_from_peer);
+            known.forget_restart(is_back, now);
+            observed.sessions.remember(service, &known.memory);
+            if is_hidden {
+                known.hidden = now;
+            }
+        }
+        let report = (after != before || is_from_peer).then(|| {
+            observed.sessions.set_state(service, after);
+            let cause = match after {
+                State::Critical if is_planned => Cause::RestartAnnounced,
+                State::Dead if has_failed => Cause::FailureReported(context.service_name(service)),
+                _ => cause_by_beats(context, parents, target, after),
+            };
+            Report::Opinion {
+                target,
+                service: Some(service),
+                state: after,
+                cause,
+                at: now,
+            }
+        });
+        Some(Judgement {
+            host: target,
+            report,
+            awaits_link_check: is_silent && !is_checked,
+            failed_interface: silence.outage.then_some(interface),
+        })
+    }
+
+    /// Sets which beats of a service the kernel may count. It leaves the others to the sockets.
+    pub(super) fn restrict_kernel(&self, context: &Context, service: ServiceIndex) {
+        let sessions = &context.observed.sessions;
+        // Only the sockets note the key of a beat, and a sender may change it within a session.
+        let source = if sessions.uses_previous_key(service) {
+            Some(ServiceSession::NO_SOURCE)
+        } else {
+            self.get(service).and_then(ServiceSession::required_source)
+        };
+        context.observed.table.clocks()[sessions.row_index(service).get()]
+            .set_beat_source(source.map(Into::into));
+    }
+
+    /// Returns the interface on which a service's beats arrive. That is the interface of its host's pongs, or else that of a beat that
+    /// arrived at a socket. Before the first beat it could be any interface that other beats arrive on, so one that is down is
+    /// preferred.
+    fn beat_interface(
+        &self,
+        context: &Context,
+        known: &ServiceSession,
+        last_beat: Moment,
+    ) -> InterfaceIndex {
+        let host = context.row(known.target);
+        let (outgoing, ingress) = (context.interface(host), host.ingress());
+        let interface = match known.arrival {
+            Some(arrival) if !outgoing.is_known() || !ingress.is_known() => arrival.interface,
+            None if !ingress.is_known() => {
+                let others = self.interfaces.iter().copied();
+                let last = context.outages.last_to_work(others.chain([outgoing]));
+                last.unwrap_or(outgoing)
+            }
+            _ => context.outages.return_interface(outgoing, ingress),
+        };
+        // eBPF does not record the interface of a beat, so the beats may have moved unnoticed.
+        if context.outages.was_removed_before(interface, last_beat) {
+            outgoing
+        } else {
+            interface
+        }
+    }
+}
+
+/// Returns how much longer a session lasts because the path from its host loses packets, ns. A sender that asks for acks needs
+/// none: it repeats a lost heartbeat.
+fn allowance_for_loss(context: &Context, known: &ServiceSession, limits: SilenceLimits) -> u64 {
+    let states = &context.observed.target_states;
+    let class = context.class(context.row(known.target));
+    if known.wants_acks
+        || limits.is_long_session()
+        || !class.retries
+        || !class.pinged
+        || states.get(known.target).state == State::Dead
+    {
+        return 0;
+    }
+    let interval = Duration::from_nanos(limits.interval);
+    states
+        .loss(known.target)
+        .session_extension(interval)
+        .as_nanos() as u64
+}
+
+/// Returns why a service of this target is in a state, if its beats alone decided.
+fn cause_by_beats(
+    context: &Context,
+    parents: Parents<'_>,
+    target: TargetIndex,
+    state: State,
+) -> Cause {
+    match state {
+        State::Up => Cause::Beats,
+        State::Critical => Cause::BeatsOverdue,
+        State::Dead => Cause::SessionEnded,
+        State::Unknown => {
+            let parent = parents.dead_parent(context.row(target).class());
+            parent.map_or(Cause::BeatsUnheard, Cause::Behind)
+        }
+        State::Pending | State::Overloaded | State::Zombie => Cause::NoResult,
+    }
+}
+
+/// Returns how long a service has been silent at `now`, whose last beat came at `last_beat`, and for how much of that time
+/// the monitor could have received a beat by this interface. Also returns what the next run has to carry.
+fn silence(
+    context: &Context,
+    known: &ServiceSession,
+    interface: InterfaceIndex,
+    last_beat: Moment,
+    limits: SilenceLimits,
+    now: Moment,
+) -> (Silence, Option<CarriedSilence>) {
+    let host = context.row(known.target);
+    // XDP receives later beats, except those that ask for acks.
+    let needs_socket = known.arrival.is_none_or(|arrival| arrival.at >= last_beat);
+    let is_ipv6 = match known.arrival {
+        Some(arrival) => arrival.source.is_ipv6(),
+        None => host.address().is_some_and(|(ip, _)| ip.v4().is_none()),
+    };
+    let beats = context.ports.beats.filter(|_| needs_socket);
+    let port = beats.map(|beats| Port {
+        is_ipv6,
+        number: beats.get(),
+    });
+    let receives_since = context.outages.receives_since(interface, port);
+    let last = last_beat.max(known.begun);
+    let outage = receives_since.unwrap_or_default().max(known.hidden);
+    let stopped = context
+        .observed
+        .long_stop
+        .get()
+        .copied()
+        .unwrap_or_default();
+    let hidden = if last_beat == Moment(0) {
+        outage
+    } else {
+        limits.hidden_until(last, outage, context.outages.last_long().max(stopped))
+    };
+    // The limits already contain what earlier terms allowed.
+    let hidden = hidden.since(last.max(known.stricter_since));
+    // A beat may have waited in a socket while its service was configured.
+    let age = (last_beat != Moment(0)).then(|| now.since(last));
+    let (carried, after) = known.carried;
+    let carried = if after == last_beat {
+        carried
+    } else {
+        CarriedSilence::default()
+    };
+    // A beat from before this machine was started has the time 1.
+    let (counted, carried) = carried.add_to(
+        now.since(last + hidden),
+        age.filter(|_| last_beat > Moment(1)),
+        limits,
+    );
+    let silence = Silence {
+        beat: age.map(|age| age.max(counted)),
+        counted,
+        outage: receives_since.is_none(),
+        restarts: false,
+    };
+    (silence, carried)
+}
+
+/// Stores the health from a beat in the field that pongs would fill, if the host is not pinged.
+fn set_health(context: &Context, target: TargetIndex, health: u32, boot: u32) {
+    let row = context.row(target);
+    let class = context.class(row);
+    if class.pinged {
+        return;
+    }
+    row.set_health(health, boot);
+    let target_states = &context.observed.target_states;
+    target_states.see_boot(target, boot);
+    let outcome = if class.policy.overload.shows(health) {
+        Outcome::Loaded
+    } else {
+        Outcome::Good
+    };
+    let ping_state = target_states.get(target).after(outcome, class.policy);
+    target_states.set(target, ping_state, target_states.opinion(target));
+}

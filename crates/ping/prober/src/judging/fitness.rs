@@ -1,0 +1,180 @@
+//! Decides whether the monitor itself can judge.
+
+use std::{sync::atomic::Ordering::Relaxed, time::Duration};
+
+use heartprobe_metrics::Unfit;
+use heartprobe_os::log_limit::LogLimit;
+use heartprobe_rows::outages::Port;
+use heartprobe_time::Moment;
+use heartprobe_verdicts::verdict::State;
+use probe_common::{
+    index::{InterfaceIndex, TargetIndex},
+    row::Row,
+};
+
+use crate::context::Context;
+
+/// How long the monitor stays unfit after a socket or an interface lost messages: long enough for a scrape to see it.
+const LOSSY: Duration = Duration::from_secs(15);
+
+/// While a link is down, up to this many targets are sampled at this interval, to see how many the link hides.
+const MAX_SAMPLED: usize = 1_000;
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
+
+/// What prevents the monitor from judging.
+#[derive(Debug, Default)]
+pub(crate) struct Fitness {
+    /// Until when lost messages make it unfit.
+    lossy_until: Moment,
+    /// Interfaces that are down and would receive pongs or beats, whether or not pings leave by them.
+    needed: Vec<InterfaceIndex>,
+    /// Whether most targets were hidden at the last sample.
+    is_mostly_blind: bool,
+    has_hidden_targets: bool,
+    /// Where the search for a hidden target continues. It stays at a target that it has found.
+    search_position: usize,
+    next_sample: Moment,
+    /// When a link of the targets' routes last worked, and when the newest answered ping left.
+    linked: Moment,
+    answered: Moment,
+    log_limit: LogLimit<Lost>,
+}
+
+#[derive(Debug, PartialEq)]
+enum Lost {
+    Beats,
+    Pongs,
+    Junk,
+}
+
+impl Fitness {
+    /// Notes that pongs or beats may have been lost until `now`.
+    pub(crate) fn lose(&mut self, now: Moment) {
+        self.lossy_until = now + LOSSY;
+    }
+
+    /// Notes the answer to a ping that was `sent` then.
+    pub(crate) fn answer(&mut self, sent: Moment) {
+        self.answered = self.answered.max(sent);
+    }
+
+    /// Notes that pongs or beats cannot arrive because this interface is down.
+    pub(crate) fn need(&mut self, interface: InterfaceIndex) {
+        if !self.needed.contains(&interface) {
+            self.needed.push(interface);
+        }
+    }
+
+    /// Notes that a socket has lost messages until `now`, because its buffer was full.
+    pub(crate) fn overflow(&mut self, context: &Context, port: Port, now: Moment) {
+        let mut links = context.links.iter();
+        let lost = if context.ports.is_for_beats(port.number) {
+            Lost::Beats
+        } else if links.any(|link| !context.outages.has_xdp(link.index)) {
+            Lost::Pongs
+        } else {
+            Lost::Junk
+        };
+        if lost != Lost::Junk {
+            self.lose(now);
+        }
+        let what = match lost {
+            Lost::Beats => {
+                "beats may have been lost, and services whose beats may have been among them are unknown, not dead. Check who \
+                     sends to this port, and raise net.core.rmem_max"
+            }
+            Lost::Pongs => {
+                "pongs may have been lost, and pings from this port count as unsent, not as missed. Check who sends to it, and \
+                     raise net.core.rmem_max or let eBPF receive the pongs"
+            }
+            Lost::Junk => "no pong was lost, since XDP receives them. Check who sends to this port",
+        };
+        if self.log_limit.count(lost, now).is_some() {
+            let number = port.number;
+            tracing::warn!(
+                port = number,
+                "UDP port {number} receives more messages than the monitor can read: {what}"
+            );
+        }
+    }
+
+    /// Records that a target's pongs depend on their return interface, if that differs from the interface of its pings.
+    pub(crate) fn need_return_link(&mut self, context: &Context, row: &Row) {
+        let interface = context.interface(row);
+        let back = context.outages.return_interface(interface, row.ingress());
+        if back != interface {
+            self.need(back);
+        }
+    }
+
+    /// Continues the search for any hidden target, because the sample can miss a few of many.
+    fn find_hidden_target(&mut self, context: &Context) -> bool {
+        let (count, start) = (context.fleet.targets.len(), self.search_position);
+        let found = (start..start + count.min(MAX_SAMPLED))
+            .map(|position| position % count)
+            .find(|&index| is_hidden(context, index) == Some(true));
+        self.search_position = found.unwrap_or(start + MAX_SAMPLED);
+        found.is_some()
+    }
+
+    /// Updates the monitor's fitness at `now`.
+    pub(crate) fn check(&mut self, context: &Context, is_behind: bool, now: Moment) {
+        // A monitor that sends no pings needs no link for them.
+        let has_known_link =
+            context.links.iter().any(|link| link.works) || context.schedule.next_due().is_none();
+        if has_known_link {
+            self.linked = now;
+        } else {
+            // All targets of this prober may be dead.
+            let (shared, own) = (&context.observed.last_answered, self.answered);
+            self.answer(Moment(shared.fetch_max(own.0, Relaxed)));
+        }
+        // Replies prove a link that the routes do not name, as with nexthop objects or policy
+        // routing. Its failure shows in pings that cannot be sent.
+        let has_link = has_known_link || self.answered > self.linked;
+        let all_work = has_known_link && context.links.iter().all(|link| link.works);
+        let needed = &mut self.needed;
+        needed.retain(|&interface| context.outages.receives_since(interface, None).is_none());
+        // A side link hides only the hosts behind it, and the old uplink after a failover hides none.
+        if all_work && needed.is_empty() {
+            self.is_mostly_blind = false;
+            self.has_hidden_targets = false;
+        } else if now >= self.next_sample {
+            self.next_sample = now + SAMPLE_INTERVAL;
+            self.is_mostly_blind = are_most_targets_hidden(context);
+            self.has_hidden_targets = self.find_hidden_target(context);
+        }
+        let prober = context.share.prober;
+        let metrics = &context.metrics.fitness;
+        metrics.set_hidden_targets(prober, self.has_hidden_targets);
+        metrics.set(prober, |reason| match reason {
+            Unfit::LinkDown => !has_link || self.is_mostly_blind,
+            Unfit::ReceiveOverflow => now < self.lossy_until,
+            Unfit::BehindSchedule => is_behind,
+            Unfit::Stalled => false,
+        });
+    }
+}
+
+/// Returns whether the monitor can receive nothing from a target; `None` for an unused index.
+fn is_hidden(context: &Context, index: usize) -> Option<bool> {
+    let (index, states) = (TargetIndex(index as u32), &context.observed.target_states);
+    Some(
+        if context.fleet.class_of(context.fleet.target(index)?).pinged {
+            states.get(index).is_blind()
+        } else {
+            states.opinion(index).state == State::Unknown
+        },
+    )
+}
+
+fn are_most_targets_hidden(context: &Context) -> bool {
+    let count = context.fleet.targets.len();
+    let sample = (0..count).step_by(count / MAX_SAMPLED + 1);
+    let (mut sampled, mut hidden) = (0, 0);
+    for is_hidden in sample.filter_map(|index| is_hidden(context, index)) {
+        sampled += 1;
+        hidden += u32::from(is_hidden);
+    }
+    2 * hidden > sampled
+}

@@ -1,0 +1,225 @@
+//! Sends the pings that are due, and records which of them left.
+
+mod on_link;
+mod pace;
+
+use std::collections::HashMap;
+
+use heartprobe_fleet::mix;
+use heartprobe_os::clock::Clock;
+use heartprobe_rows::{
+    engine::{Engine, EngineError},
+    in_flight::{Departure, PingInFlight, PingsInFlight},
+};
+use heartprobe_time::Moment;
+use heartprobe_verdicts::verdict::Outcome;
+use probe_common::index::TargetIndex;
+
+pub use self::on_link::vacant_request_rate;
+pub(crate) use self::{on_link::WaitingPings, pace::Pace};
+use crate::{Prober, context::prefetch, timing::seconds};
+
+/// Pings for one call of the engine: few enough that one timestamp is right for all.
+const BATCH: usize = 1024;
+
+/// Why pings are sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum PingReason {
+    /// They are due.
+    Schedule,
+    /// Their targets seem silent.
+    Confirmation,
+    /// Loss may explain the silence of their targets.
+    Retry,
+}
+
+impl PingReason {
+    /// Returns a ping that left for this reason.
+    pub(super) fn flight(self, target: TargetIndex, seq: u32, at: Moment) -> PingInFlight {
+        PingInFlight {
+            target,
+            seq,
+            at,
+            is_retry: self == Self::Retry,
+            is_scheduled: self == Self::Schedule,
+            path: None,
+        }
+    }
+}
+
+/// The pings between the schedule and their timeout.
+#[derive(Default)]
+pub(super) struct Pings {
+    pub(super) flights: PingsInFlight,
+    /// The connections in flight that were not scheduled, by target and sequence number.
+    pub(super) extra_connections: HashMap<(TargetIndex, u32), PingReason>,
+    /// Buffers for the pings of one turn and their departures.
+    targets: Vec<TargetIndex>,
+    departures: Vec<Departure>,
+}
+
+impl Prober {
+    /// Sends every ping that is due at `now`.
+    pub(super) fn ping(
+        &mut self,
+        now: Moment,
+        engine: &mut dyn Engine,
+        clock: &dyn Clock,
+    ) -> Result<(), EngineError> {
+        let mut due = std::mem::take(&mut self.pings.targets);
+        let mut first = None;
+        self.context.schedule.due(now, |target, at| {
+            first.get_or_insert(at);
+            due.push(target);
+        });
+        if let Some(first) = first {
+            self.context
+                .metrics
+                .pings
+                .lag
+                .observe(seconds(now.since(first)));
+        }
+        self.waiting.admit_scheduled(&self.context, &mut due, now);
+        for target in std::mem::take(&mut self.waiting.unsent) {
+            self.unsent(target, PingReason::Schedule, now);
+        }
+        if let Some(listener) = self.context.observed.ping_listener.get() {
+            let rows = self.context.observed.table.rows();
+            due.retain(|&target| rows[target].address().is_none() || listener.admit(target, now));
+        }
+        for batch in due.chunks_mut(BATCH) {
+            // A policer drops the end of a burst, which must not always hold the same targets.
+            batch.rotate_left(mix(now.0) as usize % batch.len());
+            self.send(batch, PingReason::Schedule, engine, clock)?;
+        }
+        due.clear();
+        self.pings.targets = due;
+        Ok(())
+    }
+
+    /// Sends the retries that are due at `now`.
+    pub(super) fn retry(
+        &mut self,
+        now: Moment,
+        engine: &mut dyn Engine,
+        clock: &dyn Clock,
+    ) -> Result<(), EngineError> {
+        let (retries, rejections) = (&mut self.follow_ups.retries, &self.follow_ups.rejections);
+        let due = retries.take_due(&self.context, rejections, self.pace.is_behind(), now);
+        self.send(&due, PingReason::Retry, engine, clock)
+    }
+
+    /// Sends the confirming pings that are due. All pongs until `read_until` have been read.
+    pub(super) fn confirm(
+        &mut self,
+        read_until: Moment,
+        engine: &mut dyn Engine,
+        clock: &dyn Clock,
+    ) -> Result<(), EngineError> {
+        self.follow_ups.suspect_silent(&self.context, read_until);
+        let confirmations = &mut self.follow_ups.confirmations;
+        let due = confirmations.take_due(&self.context, clock.monotonic());
+        self.send(&due, PingReason::Confirmation, engine, clock)
+    }
+
+    /// Sends a ping to each of these targets.
+    fn send(
+        &mut self,
+        targets: &[TargetIndex],
+        reason: PingReason,
+        engine: &mut dyn Engine,
+        clock: &dyn Clock,
+    ) -> Result<(), EngineError> {
+        if targets.is_empty() {
+            return Ok(());
+        }
+        prefetch(&self.context.observed, targets.iter().copied());
+        let mut departures = std::mem::take(&mut self.pings.departures);
+        let mut unreached = targets.to_vec();
+        if reason != PingReason::Schedule {
+            self.waiting
+                .admit_follow_ups(&self.context, &mut unreached, clock);
+        }
+        self.choose_ports(&unreached, reason, clock);
+        self.choose_paths(&unreached, reason, clock);
+        let rows = self.context.observed.table.rows();
+        for &target in &unreached {
+            self.context
+                .observed
+                .target_states
+                .save_rtt(target, &rows[target]);
+        }
+        engine.send(
+            &self.context.observed.table,
+            &self.context.classes,
+            &mut unreached,
+            &mut departures,
+        )?;
+        let now = clock.monotonic();
+        for departure in departures.drain(..) {
+            self.record_departure(departure, reason, now);
+        }
+        self.pings.departures = departures;
+        for target in unreached {
+            self.unsent(target, reason, now);
+        }
+        Ok(())
+    }
+
+    /// Records a ping in flight, or cancels one that did not leave.
+    fn record_departure(&mut self, departure: Departure, reason: PingReason, now: Moment) {
+        let Departure {
+            target,
+            seq,
+            at,
+            left,
+        } = departure;
+        let row = self.context.row(target);
+        if !left {
+            row.cancel(seq);
+            self.unsent(target, reason, now);
+            return;
+        }
+        let path = self.context.ports.path_in(row.round(), seq);
+        self.context.observed.paths.record_sent(target, path);
+        let flight = PingInFlight {
+            path: Some(path),
+            ..reason.flight(target, seq, at)
+        };
+        // The engine counts a connection once it is made, and reports its end.
+        if !self.context.class(row).probe.is_connection() {
+            self.context.observed.target_states.count_ping(target);
+            self.pings
+                .flights
+                .push(self.context.classes[row.class()].timeout_ns.into(), flight);
+        } else if !flight.is_scheduled {
+            self.pings.extra_connections.insert((target, seq), reason);
+        }
+        match reason {
+            PingReason::Schedule => {
+                self.context.observed.paths.advance_turn(target);
+                self.follow_ups.confirmations.watch(row.class(), flight);
+            }
+            PingReason::Confirmation => {}
+            PingReason::Retry => self.context.metrics.pings.retries.inc(),
+        }
+    }
+
+    /// Counts a ping that did not leave.
+    fn unsent(&mut self, target: TargetIndex, reason: PingReason, now: Moment) {
+        if reason == PingReason::Schedule {
+            self.deferred.defer_unsent(&self.context, target, now);
+        }
+        self.judge_unsent(target, reason, now);
+    }
+
+    /// Applies a ping that did not leave to the opinion of its target.
+    pub(super) fn judge_unsent(&mut self, target: TargetIndex, reason: PingReason, now: Moment) {
+        if reason == PingReason::Retry {
+            return self.context.metrics.pings.retries_skipped.inc();
+        }
+        self.context.metrics.pings.unsent.inc();
+        let class = self.context.row(target).class();
+        self.judge(target, class, Outcome::Unsent, now);
+    }
+}
