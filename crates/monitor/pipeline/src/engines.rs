@@ -95,8 +95,6 @@ pub fn set_fleet(engines: &mut Engines, fleet: &Arc<Fleet>) {
     }
     engines.connections.set_fleet(fleet);
     engines.sockets.egresses.set_classes(&fleet.classes);
-    engines.checks.targets = fleet.targets.len();
-    engines.checks.paths = engines.sockets.settings.ports.paths;
 }
 
 /// Binds this thread to the CPU that the transmitter is for, if it is for one alone.

@@ -17,7 +17,6 @@ mod ports;
 mod reading;
 mod set;
 mod socket;
-mod socket_checks;
 mod trace;
 mod witnesses;
 

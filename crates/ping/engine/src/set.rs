@@ -11,15 +11,11 @@
 //! * For groups with their own source or DSCP.
 //! * For VLAN interfaces on a bridge with `vlan_filtering`.
 //! * For unresolved neighbours, so that the kernel resolves them.
-//! * After a missed ping, and then once in twelve pings, so that no host is `dead` only because raw
-//!   frames fail. With several paths, also after the second missed ping.
-//! * For a host that repeatedly answers pings from sockets, but not raw frames. Such a host may
-//!   need NAT. The monitor tries raw frames again every hour.
+//! * Where the prober asks for a socket, so that no host is `dead` only because raw frames fail.
 
 use std::net::SocketAddr;
 
 use heartprobe_net::udp::Watch;
-use heartprobe_os::clock;
 use heartprobe_rows::{
     engine::{
         BeatHandler, EndedConnection, Engine, EngineError, EngineProgress, OverdueReply,
@@ -32,7 +28,7 @@ use probe_common::{index::TargetIndex, maps::ProbePolicy, siphash::Key, witness:
 
 use super::{
     AfXdpEngine, BeatSockets, ConnectionEngine, KernelEngine, SocketEngine, WitnessSockets,
-    af_xdp::FrameSources, socket_checks::SocketChecks,
+    af_xdp::FrameSources,
 };
 
 /// The engines of a running monitor.
@@ -41,8 +37,6 @@ pub struct Engines {
     pub kernel: Option<KernelEngine>,
     /// Set while an interface uses AF_XDP.
     pub af_xdp: Option<AfXdpEngine>,
-    /// Decides which pings do not use raw frames.
-    pub checks: SocketChecks,
     /// The sockets for pings.
     pub sockets: SocketEngine,
     /// For TCP and HTTP probes.
@@ -63,7 +57,6 @@ impl Engines {
         Self {
             kernel: None,
             af_xdp: None,
-            checks: SocketChecks::default(),
             sockets,
             connections,
             beats,
@@ -99,20 +92,12 @@ impl Engine for Engines {
     ) -> Result<(), EngineError> {
         let mut unreached = self.connections.send(targets, departures);
         let rows = table.rows();
-        let kernel = self.kernel.as_mut().filter(|kernel| kernel.is_open());
-        let mut checked = Vec::new();
-        if kernel.is_some() || self.af_xdp.is_some() {
-            let egresses = &self.sockets.egresses;
-            if !egresses.is_empty() {
-                checked
-                    .extend(targets.extract_if(.., |target| egresses.has(rows[*target].class())));
-            }
-            let now = clock::monotonic();
-            let is_due =
-                |target: &mut TargetIndex| self.checks.is_due(*target, &rows[*target], now);
-            checked.extend(targets.extract_if(.., is_due));
+        let egresses = &self.sockets.egresses;
+        let mut by_socket = Vec::new();
+        if self.sends_raw_frames() && !egresses.is_empty() {
+            by_socket.extend(targets.extract_if(.., |target| egresses.has(rows[*target].class())));
         }
-        if let Some(kernel) = kernel {
+        if let Some(kernel) = self.kernel.as_mut().filter(|kernel| kernel.is_open()) {
             kernel.send(rows, targets, |departure| departures.push(departure))?;
         }
         if let Some(af_xdp) = &mut self.af_xdp {
@@ -123,9 +108,25 @@ impl Engine for Engines {
             };
             af_xdp.send(sources, targets, departures);
         }
-        targets.append(&mut checked);
+        targets.append(&mut by_socket);
         self.sockets.send(rows, classes, targets, departures);
         targets.append(&mut unreached);
+        Ok(())
+    }
+
+    fn sends_raw_frames(&self) -> bool {
+        self.af_xdp.is_some() || self.kernel.as_ref().is_some_and(KernelEngine::is_open)
+    }
+
+    fn send_by_socket(
+        &mut self,
+        table: &Table,
+        classes: &[ProbePolicy],
+        targets: &mut Vec<TargetIndex>,
+        departures: &mut Vec<Departure>,
+    ) -> Result<(), EngineError> {
+        self.sockets
+            .send(table.rows(), classes, targets, departures);
         Ok(())
     }
 

@@ -103,6 +103,7 @@ impl Prober {
                 self.context.classes = fleet.classes.iter().map(Class::probe_policy).collect();
                 self.follow_ups.confirmations.set_classes(&fleet.classes);
                 self.heartbeats.set_fleet(&fleet);
+                self.ports.set_fleet_size(fleet.targets.len());
                 self.follow_ups.rejections.forget_addresses();
                 self.changes.steps = steps;
                 // The reader of the reports frees the old fleet. With a million targets that would delay pings.
@@ -157,7 +158,7 @@ impl Prober {
             }
             FleetChange::Remove(target) => {
                 self.context.schedule.remove(target);
-                self.detours.forget(target);
+                self.ports.forget(target);
                 if self.was_own(target) {
                     self.context.observed.target_states.clear(target);
                     self.context.observed.paths.clear(target);

@@ -31,6 +31,7 @@ use crate::{
     Prober,
     context::prefetch,
     follow_ups::Silent,
+    ports::Host,
     timing::{COUNT_DELAY, GRACE, seconds},
 };
 
@@ -181,7 +182,7 @@ impl Prober {
         self.follow_ups
             .rejections
             .miss(flight, self.rejection_key(row));
-        self.detours.note_miss(flight);
+        self.ports.note_miss(flight);
         (self.follow_ups.confirmations).note_miss(flight, before.missed);
         let alive = self.follow_ups.witnesses.miss(&self.context, flight);
         self.reports.extend(alive);
@@ -202,13 +203,13 @@ impl Prober {
         observed.paths.record_answer(target, path.into());
         // A slow host gets a confirming ping in every interval. Those must not stay on one path.
         if flight.is_scheduled || before.missed > 0 {
-            observed.paths.set_last_answered(target, path);
+            self.ports.note_answer(target, path);
         }
         observed.target_states.see_boot(target, row.boot());
         let missed = (self.follow_ups.confirmations).end_misses(target, before.missed);
         let lost = if was_alive(before, class) { missed } else { 0 };
         let history = observed.target_states.loss(target);
-        let lost = self.detours.lost(target, lost, history);
+        let lost = self.ports.lost(target, lost, history);
         observed
             .target_states
             .record_loss(target, lost, flight.is_scheduled, class.loss);
@@ -276,7 +277,11 @@ impl Prober {
             return;
         }
         if after.missed > before.missed {
-            self.rotate(target, after.missed, now);
+            let row = self.context.row(target);
+            row.set_round(
+                self.ports
+                    .escape(Host { target, row, class }, after.missed, now),
+            );
         }
         self.conclude(target, after, now);
     }

@@ -13,13 +13,12 @@
 
 mod changes;
 mod context;
-mod detours;
 mod follow_ups;
 mod heartbeats;
 mod judging;
-mod paths;
+mod ping_reason;
+mod ports;
 mod report;
-mod rotation;
 mod schedule;
 mod sending;
 mod share;
@@ -49,12 +48,13 @@ use self::{
     follow_ups::FollowUps,
     heartbeats::Heartbeats,
     judging::{DeferredResults, ExcusedTargets, Fitness},
+    ports::PortChooser,
     sending::{Pace, Pings, WaitingPings},
     timing::{COUNT_DELAY, GRACE, IDLE, JUDGE_DELAY},
 };
 pub use self::{
-    heartbeats::DirectoryChange, report::Report, rotation::ports_used,
-    sending::vacant_request_rate, share::ProberShare,
+    heartbeats::DirectoryChange, ports::ports_used, report::Report, sending::vacant_request_rate,
+    share::ProberShare,
 };
 
 /// How often a new prober checks whether the others have released its targets.
@@ -69,7 +69,7 @@ pub struct Prober {
     // Sending.
     pings: Pings,
     waiting: WaitingPings,
-    detours: detours::Detours,
+    ports: PortChooser,
     pace: Pace,
 
     // Judging.
@@ -97,7 +97,7 @@ impl Prober {
             reports: Vec::new(),
             pings: Pings::default(),
             waiting: WaitingPings::default(),
-            detours: detours::Detours::default(),
+            ports: PortChooser::new(ports),
             pace: Pace::new(now),
             follow_ups: FollowUps::default(),
             heartbeats: Heartbeats::new(unknown_services),
@@ -225,7 +225,7 @@ impl Prober {
         if self.pace.check(&self.context, now) {
             self.pings.flights.shrink();
             self.follow_ups.confirmations.shrink();
-            self.detours.shrink();
+            self.ports.shrink();
         }
         self.fitness
             .check(&self.context, self.pace.is_behind(), now);

@@ -17,35 +17,16 @@ use probe_common::index::TargetIndex;
 
 pub use self::on_link::vacant_request_rate;
 pub(crate) use self::{on_link::WaitingPings, pace::Pace};
-use crate::{Prober, context::prefetch, timing::seconds};
+use crate::{
+    Prober,
+    context::prefetch,
+    ping_reason::PingReason,
+    ports::{Batch, Host},
+    timing::seconds,
+};
 
 /// Pings for one call of the engine: few enough that one timestamp is right for all.
 const BATCH: usize = 1024;
-
-/// Why pings are sent.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum PingReason {
-    /// They are due.
-    Schedule,
-    /// Their targets seem silent.
-    Confirmation,
-    /// Loss may explain the silence of their targets.
-    Retry,
-}
-
-impl PingReason {
-    /// Returns a ping that left for this reason.
-    pub(super) fn flight(self, target: TargetIndex, seq: u32, at: Moment) -> PingInFlight {
-        PingInFlight {
-            target,
-            seq,
-            at,
-            is_retry: self == Self::Retry,
-            is_scheduled: self == Self::Schedule,
-            path: None,
-        }
-    }
-}
 
 /// The pings between the schedule and their timeout.
 #[derive(Default)]
@@ -140,21 +121,13 @@ impl Prober {
             self.waiting
                 .admit_follow_ups(&self.context, &mut unreached, clock);
         }
-        self.choose_ports(&unreached, reason, clock);
-        self.choose_paths(&unreached, reason, clock);
-        let rows = self.context.observed.table.rows();
-        for &target in &unreached {
-            self.context
-                .observed
-                .target_states
-                .save_rtt(target, &rows[target]);
+        let mut by_socket = self.choose_ports(&mut unreached, reason, engine, clock);
+        let (table, classes) = (&self.context.observed.table, &self.context.classes);
+        engine.send(table, classes, &mut unreached, &mut departures)?;
+        if !by_socket.is_empty() {
+            engine.send_by_socket(table, classes, &mut by_socket, &mut departures)?;
+            unreached.append(&mut by_socket);
         }
-        engine.send(
-            &self.context.observed.table,
-            &self.context.classes,
-            &mut unreached,
-            &mut departures,
-        )?;
         let now = clock.monotonic();
         for departure in departures.drain(..) {
             self.record_departure(departure, reason, now);
@@ -164,6 +137,40 @@ impl Prober {
             self.unsent(target, reason, now);
         }
         Ok(())
+    }
+
+    /// Prepares the rows for the next pings. Removes and returns the targets that need a socket.
+    fn choose_ports(
+        &mut self,
+        targets: &mut Vec<TargetIndex>,
+        reason: PingReason,
+        engine: &dyn Engine,
+        clock: &dyn Clock,
+    ) -> Vec<TargetIndex> {
+        let (context, now) = (&self.context, clock.monotonic());
+        let batch = Batch {
+            reason,
+            now,
+            are_retries_scarce: self.follow_ups.retries.are_scarce(now),
+            has_raw_frames: engine.sends_raw_frames(),
+        };
+        let needs_socket = |&mut target: &mut TargetIndex| {
+            let row = context.row(target);
+            let choice = self.ports.choose(
+                Host {
+                    target,
+                    row,
+                    class: context.class(row),
+                },
+                batch,
+            );
+            if choice.round != row.round() {
+                row.set_round(choice.round);
+            }
+            context.observed.target_states.save_rtt(target, row);
+            choice.by_socket
+        };
+        targets.extract_if(.., needs_socket).collect()
     }
 
     /// Records a ping in flight, or cancels one that did not leave.
@@ -181,7 +188,7 @@ impl Prober {
             return;
         }
         let path = self.context.ports.path_in(row.round(), seq);
-        self.context.observed.paths.record_sent(target, path);
+        self.ports.note_sent(target, path, reason);
         let flight = PingInFlight {
             path: Some(path),
             ..reason.flight(target, seq, at)
@@ -197,7 +204,6 @@ impl Prober {
         }
         match reason {
             PingReason::Schedule => {
-                self.context.observed.paths.advance_turn(target);
                 self.follow_ups.confirmations.watch(row.class(), flight);
             }
             PingReason::Confirmation => {}

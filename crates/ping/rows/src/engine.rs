@@ -38,6 +38,25 @@ pub trait Engine {
         departures: &mut Vec<Departure>,
     ) -> Result<(), EngineError>;
 
+    /// Returns whether [`Self::send`] may use raw frames, which bypass the network stack.
+    fn sends_raw_frames(&self) -> bool {
+        false
+    }
+
+    /// Like [`Self::send`], but without raw frames. It is not for TCP, TLS and HTTP probes.
+    ///
+    /// # Errors
+    /// If it cannot continue.
+    fn send_by_socket(
+        &mut self,
+        table: &Table,
+        classes: &[ProbePolicy],
+        targets: &mut Vec<TargetIndex>,
+        departures: &mut Vec<Departure>,
+    ) -> Result<(), EngineError> {
+        self.send(table, classes, targets, departures)
+    }
+
     /// Reads as many waiting messages as one turn has time for. Records pongs in their rows, and calls `on_beat` for each beat with a
     /// valid tag.
     ///

@@ -1,6 +1,6 @@
 //! The last pings of each target by path. Written by the prober. Empty if there is only one path.
 
-use std::sync::atomic::{AtomicU8, AtomicU32, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
 use heartprobe_verdicts::path::{PathHistory, worst};
 use probe_common::{index::TargetIndex, ports::MOST_PATHS};
@@ -12,10 +12,6 @@ use super::{marks::Marks, zeroed::Zeroed};
 pub struct Paths {
     per_target: usize,
     histories: Zeroed<AtomicU32>,
-    /// The path of each target's last scheduled ping.
-    turns: Zeroed<AtomicU8>,
-    last_sent: Zeroed<AtomicU8>,
-    last_answered: Zeroed<AtomicU8>,
     /// The targets with a lost ping in any history.
     with_loss: Marks,
 }
@@ -37,52 +33,7 @@ impl Paths {
         Self {
             per_target: paths,
             histories: Zeroed::new(kept),
-            turns: Zeroed::new(kept / paths),
-            last_sent: Zeroed::new(kept / paths),
-            last_answered: Zeroed::new(kept / paths),
             with_loss: Marks::new(targets),
-        }
-    }
-
-    /// Returns the path of a target's last scheduled ping. Only for several paths.
-    #[inline]
-    pub fn turn(&self, target: TargetIndex) -> u8 {
-        self.turns[target].load(Relaxed)
-    }
-
-    /// Returns the path of a target's last ping of any kind. Only for several paths.
-    #[inline]
-    pub fn last_sent(&self, target: TargetIndex) -> u8 {
-        self.last_sent[target].load(Relaxed)
-    }
-
-    /// Returns the path on which a target last answered. Only for several paths.
-    #[inline]
-    pub fn last_answered(&self, target: TargetIndex) -> u8 {
-        self.last_answered[target].load(Relaxed)
-    }
-
-    /// Sets the path on which a target last answered. Only for the prober.
-    #[inline]
-    pub fn set_last_answered(&self, target: TargetIndex, path: u8) {
-        if let Some(last) = self.last_answered.get(target.get()) {
-            last.store(path, Relaxed);
-        }
-    }
-
-    /// Records that a ping has left by a path. Only for the prober.
-    #[inline]
-    pub fn record_sent(&self, target: TargetIndex, path: u8) {
-        if let Some(last) = self.last_sent.get(target.get()) {
-            last.store(path, Relaxed);
-        }
-    }
-
-    /// Notes that a scheduled ping has left. Only for the prober.
-    #[inline]
-    pub fn advance_turn(&self, target: TargetIndex) {
-        if let Some(turn) = self.turns.get(target.get()) {
-            turn.store((turn.load(Relaxed) + 1) % self.per_target as u8, Relaxed);
         }
     }
 

@@ -15,7 +15,7 @@ use heartprobe_verdicts::{
 use probe_common::row::Row;
 
 use super::figures::record_result;
-use crate::{Prober, context::address, sending::PingReason};
+use crate::{Prober, context::address, ping_reason::PingReason};
 
 impl Prober {
     /// Judges the connections whose timeout has ended.

@@ -11,17 +11,16 @@
 use std::time::Duration;
 
 use foldhash::HashMap;
-use heartprobe_os::clock::Clock;
 use heartprobe_rows::{in_flight::PingInFlight, target_bitmap::TargetBitmap};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::loss::{LossHistory, WINDOW};
-use probe_common::{index::TargetIndex, row::PingAnswer};
+use probe_common::{index::TargetIndex, ports::Ports, row::PingAnswer};
 
 use super::{
-    Prober,
-    rotation::{self, PORT_REST},
-    sending::PingReason,
+    escapes::{self, PORT_REST},
+    host::{Batch, Host},
 };
+use crate::ping_reason::PingReason;
 
 /// After this many missed trials, the old port rests before each further one.
 const QUICK_TRIALS: u8 = 4;
@@ -107,13 +106,11 @@ fn rest(missed_trials: u8, interval: Duration) -> Duration {
     })
 }
 
-impl Prober {
+impl Detours {
     /// Changes the port of a target that has now `missed` pings in a row, if that is due.
-    pub(super) fn rotate(&mut self, target: TargetIndex, missed: u32, now: Moment) {
-        let row = self.context.row(target);
-        let class = self.context.class(row);
-        let detours = &mut self.detours;
-        let mut detour = detours.take(target).unwrap_or(Detour {
+    pub(super) fn escape(&mut self, ports: Ports, host: Host<'_>, missed: u32, now: Moment) -> u8 {
+        let Host { target, row, class } = host;
+        let mut detour = self.take(target).unwrap_or(Detour {
             home: row.round(),
             refuge: row.round(),
             ..Detour::default()
@@ -121,54 +118,41 @@ impl Prober {
         if missed == 1 && detour.is_last_miss_a_trial {
             detour.missed_trials = detour.missed_trials.saturating_add(1);
             detour.next_trial = now + rest(detour.missed_trials, class.interval);
-        } else if rotation::is_due(missed, self.context.ports.paths, class) {
-            detour.refuge = self.context.ports.next_round(detour.refuge);
+        } else if escapes::is_due(missed, ports.paths, class) {
+            detour.refuge = ports.next_round(detour.refuge);
         }
         // An interruption is what leaves stale sessions behind.
         if missed > 1 {
             detour.next_trial = now + rest(detour.missed_trials.max(QUICK_TRIALS), class.interval);
         }
-        row.set_round(detour.refuge);
-        let may_return = self.context.ports.paths <= 1
+        let round = detour.refuge;
+        let may_return = ports.paths <= 1
             && class.retries
             && !class.probe.is_connection()
             && missed < class.policy.dead_after;
         if may_return && detour.refuge != detour.home {
-            detours.insert(target, detour);
+            self.insert(target, detour);
         }
+        round
     }
 
-    /// Chooses the port for the pings that are about to leave.
-    pub(super) fn choose_ports(
-        &mut self,
-        targets: &[TargetIndex],
-        reason: PingReason,
-        clock: &dyn Clock,
-    ) {
-        if self.detours.all.is_empty() {
-            return;
+    /// Returns the round of the next ping.
+    pub(super) fn choose(&mut self, Host { target, row, .. }: Host<'_>, batch: Batch) -> u8 {
+        let Some(detour) = self.get_mut(target) else {
+            return row.round();
+        };
+        let home = detour.home;
+        if !row.is_open(detour.trial) {
+            detour.trial = 0;
+        } else if row.answer(detour.trial) != PingAnswer::None {
+            self.forget(target);
+            return home;
         }
-        let now = clock.monotonic();
-        let may_try = reason == PingReason::Schedule && !self.follow_ups.retries.are_scarce(now);
-        let (detours, rows) = (&mut self.detours, self.context.observed.table.rows());
-        for &target in targets {
-            let Some(detour) = detours.get_mut(target) else {
-                continue;
-            };
-            let row = &rows[target];
-            if !row.is_open(detour.trial) {
-                detour.trial = 0;
-            } else if row.answer(detour.trial) != PingAnswer::None {
-                row.set_round(detour.home);
-                detours.forget(target);
-                continue;
-            }
-            if may_try && detour.next_trial <= now && row.pong().0 == row.sent() {
-                detour.trial = row.sent().wrapping_add(1);
-                row.set_round(detour.home);
-            } else {
-                row.set_round(detour.refuge);
-            }
+        let may_try = batch.reason == PingReason::Schedule && !batch.are_retries_scarce;
+        if may_try && detour.next_trial <= batch.now && row.pong().0 == row.sent() {
+            detour.trial = row.sent().wrapping_add(1);
+            return home;
         }
+        detour.refuge
     }
 }

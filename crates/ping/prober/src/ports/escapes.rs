@@ -2,7 +2,7 @@
 //!
 //! A fresh port escapes a broken path, or a stale session in a firewall or NAT. But it also takes
 //! another entry in every firewall on the way, just when many hosts may be silent. So a target moves
-//! with each miss before its verdict, and then once a minute. [`super::detours`] brings it back.
+//! with each miss before its verdict, and then once a minute. [`super::trials`] brings it back.
 //!
 //! The monitor uses its source ports as echo identifiers. It changes the identifier after missed
 //! pings, because some firewalls keep stale sessions.

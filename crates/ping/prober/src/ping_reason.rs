@@ -1,0 +1,30 @@
+//! The kinds of pings that a prober sends.
+
+use heartprobe_rows::in_flight::PingInFlight;
+use heartprobe_time::Moment;
+use probe_common::index::TargetIndex;
+
+/// Why pings are sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum PingReason {
+    /// They are due.
+    Schedule,
+    /// Their targets seem silent.
+    Confirmation,
+    /// Loss may explain the silence of their targets.
+    Retry,
+}
+
+impl PingReason {
+    /// Returns a ping that left for this reason.
+    pub(super) fn flight(self, target: TargetIndex, seq: u32, at: Moment) -> PingInFlight {
+        PingInFlight {
+            target,
+            seq,
+            at,
+            is_retry: self == Self::Retry,
+            is_scheduled: self == Self::Schedule,
+            path: None,
+        }
+    }
+}
