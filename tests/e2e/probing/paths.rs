@@ -94,3 +94,35 @@ fn stale_connection_does_not_keep_a_recovered_host_dead() {
     daemon.until_state(HOST, State::Up);
     daemon.holds(HOST, State::Up, 4);
 }
+
+#[test]
+fn host_does_not_escape_to_a_port_that_it_has_just_used() {
+    require_root!();
+    let net = Net::new();
+    let config = format!(
+        "defaults: {{interval: 250ms, timeout: 200ms}}\ngroups: [{{name: test, targets: [{HOST}]}}]"
+    );
+    let (host, daemon) = Host::watched(&net, HOST, &config);
+    let refused = Arc::new(Mutex::new(Vec::new()));
+    let (firewall, mut seen) = (refused.clone(), Vec::new());
+    // One ping is lost. Once the host has left its port and returned, all sessions are stale.
+    host.now(through(move |port| {
+        let has_left = seen.iter().any(|&other| other != seen[0]);
+        if !has_left || !seen.ends_with(&[seen[0]; 3]) {
+            seen.push(port);
+            return seen.len() > 1;
+        }
+        let is_stale = seen.contains(&port);
+        firewall.lock().unwrap().extend(is_stale.then_some(port));
+        !is_stale
+    }));
+    daemon.until("the first port has had trials", after(120), |_| {
+        refused.lock().unwrap().len() >= 5
+    });
+    daemon.holds(HOST, State::Up, 4);
+    let refused = refused.lock().unwrap();
+    assert!(
+        refused.iter().all(|&port| port == refused[0]),
+        "{refused:?}"
+    );
+}

@@ -128,6 +128,8 @@ impl Class {
 /// How much a target needs its next retry.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum RetryNeed {
+    /// No verdict depends on the ping.
+    Spare,
     /// The target can still miss a ping without dying.
     Early,
     /// The target's next miss is fatal.
@@ -173,6 +175,8 @@ impl RetryBudget {
     pub fn take(&mut self, need: RetryNeed) -> bool {
         let depth = self.rate.max(BUDGET_FLOOR);
         let thirds = match need {
+            // Leaves the whole burst of early retries.
+            RetryNeed::Spare => 1.0 - 3.0 * EARLY_FRACTION,
             RetryNeed::Early if self.spent_early >= depth * EARLY_FRACTION => return false,
             RetryNeed::Early => 1.0,
             RetryNeed::Urgent {

@@ -153,6 +153,7 @@ impl Prober {
                     self.move_target(target, now);
                 } else {
                     self.context.schedule.remove(target);
+                    self.ports.forget(target);
                 }
                 is_own
             }

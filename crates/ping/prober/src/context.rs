@@ -17,7 +17,7 @@ use probe_common::{
     row::Row,
 };
 
-use crate::{schedule::Schedule, share::ProberShare};
+use crate::{ports::Host, schedule::Schedule, share::ProberShare};
 
 /// The parts of a prober get a shared reference to it. Only the prober changes its fields.
 pub(crate) struct Context {
@@ -80,23 +80,37 @@ impl Context {
     pub(crate) fn may_have_lost(&self, row: &Row, flight: PingInFlight) -> bool {
         let interface = self.interface(row);
         let is_ipv6 = row.address().is_some_and(|(ip, _)| ip.v4().is_none());
-        let ports = &self.ports;
-        // The target may use other ports since then.
-        [row.round(), ports.previous_round(row.round())]
-            .into_iter()
-            .map(|round| ports.steer(round, flight.seq, self.path(row, flight)))
-            .filter_map(|round| ports.port(usize::from(is_ipv6), round, flight.seq))
-            .any(|number| {
-                let port = Port { is_ipv6, number };
-                self.outages
-                    .may_have_lost(interface, row.ingress(), port, flight.at)
-            })
+        self.ports.first[usize::from(is_ipv6)].is_some_and(|first| {
+            let number = first.get().wrapping_add(self.port(row, flight).into());
+            let port = Port { is_ipv6, number };
+            self.outages
+                .may_have_lost(interface, row.ingress(), port, flight.at)
+        })
+    }
+
+    /// Returns the source port of a ping, as an offset from the first port.
+    #[inline]
+    pub(crate) fn port(&self, row: &Row, flight: PingInFlight) -> u8 {
+        let current = || self.ports.index(row.round(), flight.seq) as u8;
+        flight.port.unwrap_or_else(current)
     }
 
     #[inline]
     pub(crate) fn path(&self, row: &Row, flight: PingInFlight) -> u8 {
-        let current = || self.ports.path_in(row.round(), flight.seq);
-        flight.path.unwrap_or_else(current)
+        self.ports.path(self.port(row, flight).into()) as u8
+    }
+
+    #[inline]
+    pub(crate) fn host(&self, target: TargetIndex) -> Host<'_> {
+        let row = self.row(target);
+        let state = self.observed.target_states.get(target);
+        Host {
+            target,
+            row,
+            class: self.class(row),
+            missed: state.missed,
+            is_blind: state.is_blind(),
+        }
     }
 
     /// Returns the interface that the target's pings leave by.

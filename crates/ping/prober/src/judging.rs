@@ -31,7 +31,6 @@ use crate::{
     Prober,
     context::prefetch,
     follow_ups::Silent,
-    ports::Host,
     timing::{COUNT_DELAY, GRACE, seconds},
 };
 
@@ -97,7 +96,14 @@ impl Prober {
             return;
         }
         let before = self.context.observed.target_states.get(flight.target);
-        let outcome = match own_answer(&self.context, flight.target, row, flight.seq) {
+        let answer = own_answer(&self.context, flight.target, row, flight.seq);
+        if answer == PingAnswer::None {
+            self.ports
+                .note_unanswered(self.context.host(flight.target), flight, now);
+        } else if flight.is_trial {
+            return;
+        }
+        let outcome = match answer {
             PingAnswer::Good if self.is_overloaded(row) => Outcome::Loaded,
             PingAnswer::Good => Outcome::Good,
             PingAnswer::Late => Outcome::Late,
@@ -138,6 +144,11 @@ impl Prober {
         }
         self.judge(flight.target, row.class(), outcome, now);
         if outcome == Outcome::Missed {
+            let host = self.context.host(flight.target);
+            let round = self.ports.after_miss(host, flight, now);
+            if round != row.round() {
+                row.set_round(round);
+            }
             self.follow_ups
                 .suspect(&self.context, SuspicionReason::Missed, flight, now);
             let class = self.context.class(row);
@@ -182,7 +193,6 @@ impl Prober {
         self.follow_ups
             .rejections
             .miss(flight, self.rejection_key(row));
-        self.ports.note_miss(flight);
         (self.follow_ups.confirmations).note_miss(flight, before.missed);
         let alive = self.follow_ups.witnesses.miss(&self.context, flight);
         self.reports.extend(alive);
@@ -201,18 +211,14 @@ impl Prober {
         self.follow_ups.rejections.forget(target);
         let path = self.context.path(row, flight);
         observed.paths.record_answer(target, path.into());
-        // A slow host gets a confirming ping in every interval. Those must not stay on one path.
-        if flight.is_scheduled || before.missed > 0 {
-            self.ports.note_answer(target, path);
-        }
         observed.target_states.see_boot(target, row.boot());
         let missed = (self.follow_ups.confirmations).end_misses(target, before.missed);
         let lost = if was_alive(before, class) { missed } else { 0 };
-        let history = observed.target_states.loss(target);
-        let lost = self.ports.lost(target, lost, history);
         observed
             .target_states
             .record_loss(target, lost, flight.is_scheduled, class.loss);
+        let loss = || observed.target_states.loss(target);
+        self.ports.note_answer(flight, path, row, loss);
         // If the timeout is as long as the interval, the next ping may be answered already.
         let mut pong = observed.pong(target);
         if pong.0 != flight.seq {
@@ -275,13 +281,6 @@ impl Prober {
         // With services, an answered ping can change the opinion even if the ping state stays the same.
         if after == before && !self.heartbeats.has_services(target) {
             return;
-        }
-        if after.missed > before.missed {
-            let row = self.context.row(target);
-            row.set_round(
-                self.ports
-                    .escape(Host { target, row, class }, after.missed, now),
-            );
         }
         self.conclude(target, after, now);
     }

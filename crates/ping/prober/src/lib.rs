@@ -184,6 +184,7 @@ impl Prober {
         self.judge_deaths(read.beats_until, now);
 
         self.confirm(read.pongs_until, engine, clock)?;
+        self.try_first_ports(now, engine, clock)?;
         self.check_fitness(now);
         Ok(())
     }
@@ -225,7 +226,7 @@ impl Prober {
         if self.pace.check(&self.context, now) {
             self.pings.flights.shrink();
             self.follow_ups.confirmations.shrink();
-            self.ports.shrink();
+            self.ports.expire(now);
         }
         self.fitness
             .check(&self.context, self.pace.is_behind(), now);

@@ -13,18 +13,18 @@ pub(super) enum PingReason {
     Confirmation,
     /// Loss may explain the silence of their targets.
     Retry,
+    /// Their targets have left a source port, and may return to it.
+    Trial,
 }
 
 impl PingReason {
     /// Returns a ping that left for this reason.
     pub(super) fn flight(self, target: TargetIndex, seq: u32, at: Moment) -> PingInFlight {
         PingInFlight {
-            target,
-            seq,
-            at,
-            is_retry: self == Self::Retry,
+            is_retry: matches!(self, Self::Retry | Self::Trial),
+            is_trial: self == Self::Trial,
             is_scheduled: self == Self::Schedule,
-            path: None,
+            ..PingInFlight::new(target, seq, at)
         }
     }
 }

@@ -3,13 +3,12 @@
 mod on_link;
 mod pace;
 
-use std::collections::HashMap;
-
+use foldhash::HashMap;
 use heartprobe_fleet::mix;
 use heartprobe_os::clock::Clock;
 use heartprobe_rows::{
     engine::{Engine, EngineError},
-    in_flight::{Departure, PingInFlight, PingsInFlight},
+    in_flight::{Departure, PingsInFlight},
 };
 use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::Outcome;
@@ -17,13 +16,7 @@ use probe_common::index::TargetIndex;
 
 pub use self::on_link::vacant_request_rate;
 pub(crate) use self::{on_link::WaitingPings, pace::Pace};
-use crate::{
-    Prober,
-    context::prefetch,
-    ping_reason::PingReason,
-    ports::{Batch, Host},
-    timing::seconds,
-};
+use crate::{Prober, context::prefetch, ping_reason::PingReason, ports::Choice, timing::seconds};
 
 /// Pings for one call of the engine: few enough that one timestamp is right for all.
 const BATCH: usize = 1024;
@@ -34,6 +27,8 @@ pub(super) struct Pings {
     pub(super) flights: PingsInFlight,
     /// The connections in flight that were not scheduled, by target and sequence number.
     pub(super) extra_connections: HashMap<(TargetIndex, u32), PingReason>,
+    /// The choices that pings of the current batch take with them.
+    choices: HashMap<TargetIndex, Choice>,
     /// Buffers for the pings of one turn and their departures.
     targets: Vec<TargetIndex>,
     departures: Vec<Departure>,
@@ -103,6 +98,33 @@ impl Prober {
         self.send(&due, PingReason::Confirmation, engine, clock)
     }
 
+    /// Sends the trials that are due, as far as retries leave any budget.
+    pub(super) fn try_first_ports(
+        &mut self,
+        now: Moment,
+        engine: &mut dyn Engine,
+        clock: &dyn Clock,
+    ) -> Result<(), EngineError> {
+        let (context, retries) = (&self.context, &mut self.follow_ups.retries);
+        let mut due = self.ports.take_trial_candidates(now);
+        due.retain(|&target| {
+            !self.pace.is_behind()
+                && context.schedule.has(target)
+                && self.ports.wants_trial(context.host(target), now)
+                && retries.grant_trial(context, now)
+        });
+        // The targets stay on their ports.
+        let rounds: Vec<_> = due
+            .iter()
+            .map(|&target| context.row(target).round())
+            .collect();
+        self.send(&due, PingReason::Trial, engine, clock)?;
+        for (target, round) in due.into_iter().zip(rounds) {
+            self.context.row(target).set_round(round);
+        }
+        Ok(())
+    }
+
     /// Sends a ping to each of these targets.
     fn send(
         &mut self,
@@ -121,7 +143,7 @@ impl Prober {
             self.waiting
                 .admit_follow_ups(&self.context, &mut unreached, clock);
         }
-        let mut by_socket = self.choose_ports(&mut unreached, reason, engine, clock);
+        let mut by_socket = self.choose_ports(&mut unreached, reason, engine.sends_raw_frames());
         let (table, classes) = (&self.context.observed.table, &self.context.classes);
         engine.send(table, classes, &mut unreached, &mut departures)?;
         if !by_socket.is_empty() {
@@ -144,33 +166,39 @@ impl Prober {
         &mut self,
         targets: &mut Vec<TargetIndex>,
         reason: PingReason,
-        engine: &dyn Engine,
-        clock: &dyn Clock,
+        has_raw_frames: bool,
     ) -> Vec<TargetIndex> {
-        let (context, now) = (&self.context, clock.monotonic());
-        let batch = Batch {
-            reason,
-            now,
-            are_retries_scarce: self.follow_ups.retries.are_scarce(now),
-            has_raw_frames: engine.sends_raw_frames(),
-        };
-        let needs_socket = |&mut target: &mut TargetIndex| {
-            let row = context.row(target);
-            let choice = self.ports.choose(
-                Host {
-                    target,
-                    row,
-                    class: context.class(row),
-                },
-                batch,
-            );
+        let (rows, states) = (
+            self.context.observed.table.rows(),
+            &self.context.observed.target_states,
+        );
+        let mut by_socket = Vec::new();
+        self.pings.choices.clear();
+        targets.retain(|&target| {
+            let row = &rows[target];
+            if self.ports.is_routine(target, row) {
+                states.save_rtt(target, row);
+                return true;
+            }
+            let choice = self
+                .ports
+                .choose(self.context.host(target), reason, has_raw_frames);
             if choice.round != row.round() {
                 row.set_round(choice.round);
             }
-            context.observed.target_states.save_rtt(target, row);
-            choice.by_socket
-        };
-        targets.extract_if(.., needs_socket).collect()
+            // The ping before the trial may not have been judged yet.
+            if !choice.follows_trial {
+                states.save_rtt(target, row);
+            }
+            if choice.is_check || choice.is_out_of_turn {
+                self.pings.choices.insert(target, choice);
+            }
+            if choice.by_socket {
+                by_socket.push(target);
+            }
+            !choice.by_socket
+        });
+        by_socket
     }
 
     /// Records a ping in flight, or cancels one that did not leave.
@@ -187,12 +215,13 @@ impl Prober {
             self.unsent(target, reason, now);
             return;
         }
-        let path = self.context.ports.path_in(row.round(), seq);
-        self.ports.note_sent(target, path, reason);
-        let flight = PingInFlight {
-            path: Some(path),
-            ..reason.flight(target, seq, at)
-        };
+        let mut flight = reason.flight(target, seq, at);
+        flight.port = Some(self.context.port(row, flight));
+        if let Some(choice) = self.pings.choices.get(&target) {
+            flight.is_check = choice.is_check;
+            flight.is_scheduled &= !choice.is_out_of_turn;
+        }
+        self.ports.note_sent(flight, self.context.path(row, flight));
         // The engine counts a connection once it is made, and reports its end.
         if !self.context.class(row).probe.is_connection() {
             self.context.observed.target_states.count_ping(target);
@@ -207,7 +236,7 @@ impl Prober {
                 self.follow_ups.confirmations.watch(row.class(), flight);
             }
             PingReason::Confirmation => {}
-            PingReason::Retry => self.context.metrics.pings.retries.inc(),
+            PingReason::Retry | PingReason::Trial => self.context.metrics.pings.retries.inc(),
         }
     }
 
@@ -221,7 +250,7 @@ impl Prober {
 
     /// Applies a ping that did not leave to the opinion of its target.
     pub(super) fn judge_unsent(&mut self, target: TargetIndex, reason: PingReason, now: Moment) {
-        if reason == PingReason::Retry {
+        if matches!(reason, PingReason::Retry | PingReason::Trial) {
             return self.context.metrics.pings.retries_skipped.inc();
         }
         self.context.metrics.pings.unsent.inc();

@@ -29,6 +29,7 @@ pub struct Departure {
 
 /// One ping in flight.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "each has another reader")]
 pub struct PingInFlight {
     /// Its target.
     pub target: TargetIndex,
@@ -40,8 +41,12 @@ pub struct PingInFlight {
     pub is_retry: bool,
     /// Whether it is neither a retry nor a confirming ping.
     pub is_scheduled: bool,
-    /// The path that it took. If `None`, the path follows from the target's current round.
-    pub path: Option<u8>,
+    /// Whether this retry only tests a source port that the target has left.
+    pub is_trial: bool,
+    /// Whether it left by a socket because the ping before it, a raw frame, had no answer.
+    pub is_check: bool,
+    /// Its source port, as an offset from the first port. `None`: the target's current port.
+    pub port: Option<u8>,
 }
 
 impl PingInFlight {
@@ -53,7 +58,9 @@ impl PingInFlight {
             at,
             is_retry: false,
             is_scheduled: true,
-            path: None,
+            is_trial: false,
+            is_check: false,
+            port: None,
         }
     }
 }

@@ -141,6 +141,13 @@ impl Retries {
         now < self.scarce_until
     }
 
+    /// Takes a trial of a source port from the budget, if retries do not need it.
+    pub(crate) fn grant_trial(&mut self, context: &Context, now: Moment) -> bool {
+        self.budget
+            .refill(context.schedule.rate(), context.share.of, now);
+        !self.are_scarce(now) && self.budget.take(RetryNeed::Spare)
+    }
+
     /// Notes at `now` the answer to a ping that was `sent` then.
     pub(crate) fn answer(&mut self, row: &Row, sent: Moment, now: Moment) {
         if self.are_scarce(now) {
@@ -213,7 +220,7 @@ impl Retries {
             };
             if is_still_silent(context, rejections, series, now) {
                 match self.advance(context, series, now) {
-                    Some(RetryNeed::Early) => early.push(series.target),
+                    Some(RetryNeed::Early | RetryNeed::Spare) => early.push(series.target),
                     Some(RetryNeed::Urgent {
                         has_live_subnet: true,
                         ..

@@ -1,4 +1,4 @@
-//! Decides when a silent target moves to its next round of source ports.
+//! Decides when a silent target escapes to other source ports, and to which.
 //!
 //! A fresh port escapes a broken path, or a stale session in a firewall or NAT. But it also takes
 //! another entry in every firewall on the way, just when many hosts may be silent. So a target moves
@@ -10,8 +10,15 @@
 use std::time::Duration;
 
 use heartprobe_fleet::Class;
+use heartprobe_rows::in_flight::PingInFlight;
 use heartprobe_time::nanos;
-use probe_common::ports::PORTS;
+use probe_common::{
+    index::TargetIndex,
+    ports::{PORTS, Ports},
+};
+
+use super::host::Host;
+use crate::ping_reason::PingReason;
 
 /// The time between two moves after the verdict.
 const PERIOD: Duration = Duration::from_mins(1);
@@ -23,8 +30,94 @@ const PHASE: u32 = 12;
 /// How long each port rests during a long silence: the UDP timeout that RFC 4787 recommends.
 pub(super) const PORT_REST: Duration = Duration::from_mins(5);
 
+pub(super) struct Escapes {
+    ports: Ports,
+    /// Up to the highest target that has been silent.
+    targets: Vec<TargetEscapes>,
+}
+
+#[derive(Clone, Copy, Default)]
+struct TargetEscapes {
+    /// The round that trials return to, and that of the last escape.
+    first: u8,
+    newest: u8,
+    /// The pings of the current silence that count towards a verdict.
+    pings: u16,
+}
+
+impl Escapes {
+    pub(super) fn new(ports: Ports) -> Self {
+        Self {
+            ports,
+            targets: Vec::new(),
+        }
+    }
+
+    fn of(&mut self, target: TargetIndex) -> &mut TargetEscapes {
+        if self.targets.len() <= target.get() {
+            self.targets
+                .resize(target.get() + 1, TargetEscapes::default());
+        }
+        &mut self.targets[target.get()]
+    }
+
+    /// Counts a ping that follows `unanswered` ones. Returns whether it is the last ping before the
+    /// verdict, and at least the third.
+    pub(super) fn count_ping(
+        &mut self,
+        host: Host<'_>,
+        reason: PingReason,
+        unanswered: u32,
+    ) -> bool {
+        let dead_after = host.class.policy.dead_after;
+        if host.missed >= dead_after {
+            return false;
+        }
+        let (known, counts) = (self.of(host.target), reason != PingReason::Retry);
+        // The upper bound drops earlier silences, and pings that did not leave.
+        let pings = u32::from(known.pings).clamp(1, unanswered) + u32::from(counts);
+        known.pings = pings.try_into().unwrap_or(u16::MAX);
+        counts && pings == dead_after && pings >= 3
+    }
+
+    /// Returns whether any of the first `missed` misses in a row causes an escape.
+    pub(super) fn was_due_by(&self, missed: u32, class: &Class) -> bool {
+        (1..=missed).any(|missed| is_due(missed, self.ports.paths, class))
+    }
+
+    /// Returns whether a target escapes after it has missed `flight`.
+    pub(super) fn is_due_after(&self, host: Host<'_>, flight: PingInFlight) -> bool {
+        let paths = self.ports.paths;
+        if !is_due(host.missed, paths, host.class) {
+            return false;
+        }
+        let current = self.ports.index(host.row.round(), 0) as u8;
+        // The last ping before the verdict may have brought the first escape forward.
+        let has_left = flight
+            .port
+            .is_some_and(|port| port / paths != current / paths);
+        !has_left || self.was_due_by(host.missed - 1, host.class)
+    }
+
+    /// Returns the round that a target with one path used longest ago, because any recent port may
+    /// have a stale session. `may_return`: trials will test the round that it leaves.
+    pub(super) fn next_round(&mut self, host: Host<'_>, may_return: bool) -> u8 {
+        let (ports, current) = (self.ports, host.row.round());
+        let known = self.of(host.target);
+        let has_returned = current == known.first;
+        known.newest = ports.next_round(if has_returned { known.newest } else { current });
+        if known.newest == known.first {
+            known.newest = ports.next_round(known.newest);
+        }
+        if may_return {
+            known.first = current;
+        }
+        known.newest
+    }
+}
+
 /// Returns whether a target changes its ports after `missed` pings in a row.
-pub(super) fn is_due(missed: u32, paths: u8, class: &Class) -> bool {
+fn is_due(missed: u32, paths: u8, class: &Class) -> bool {
     let (paths, ports) = (u32::from(paths.max(1)), u32::from(PORTS));
     let dead_after = class.policy.dead_after;
     // The verdict would come before all paths are tried, so the first timed move must precede it.
@@ -53,8 +146,6 @@ pub fn ports_used(paths: u8, class: &Class, time: Duration) -> u32 {
 
 #[cfg(test)]
 mod tests {
-    use probe_common::ports::Ports;
-
     use super::*;
 
     /// Returns how long after an outage the first ping passes a firewall, whose sessions from the

@@ -1,72 +1,97 @@
 //! Chooses the path of each ping, if there are several.
 //!
-//! Scheduled pings take the paths in turn, so that each has the same weight in the figures. The
-//! first retry or confirming ping takes the path that last answered. Later ones go through the
-//! paths in reverse, so that a silent target is soon tried on every path.
+//! Scheduled pings take the paths in turn, so that each has the same weight in the figures. While a
+//! target is silent, its pings prefer the paths that answered their last ping. A scheduled ping that
+//! leaves the turn for that is left out of the figures, and the turn waits.
 
-use probe_common::{index::TargetIndex, ports::Ports};
+use heartprobe_rows::in_flight::PingInFlight;
+use probe_common::index::TargetIndex;
 
-use super::host::{Batch, Host};
 use crate::ping_reason::PingReason;
 
-#[derive(Default)]
-pub(super) struct Paths(Vec<TargetPaths>);
+pub(super) struct Paths {
+    /// A power of two.
+    count: u8,
+    /// Empty with one path.
+    targets: Vec<TargetPaths>,
+}
 
 #[derive(Clone, Copy, Default)]
 struct TargetPaths {
-    turn: u8,
+    /// A bit for each path whose last ping has no answer.
+    silent: u16,
+    last_scheduled: u8,
     last_sent: u8,
     last_answered: u8,
 }
 
+impl TargetPaths {
+    fn is_silent(self, path: u8) -> bool {
+        self.silent & 1 << path != 0
+    }
+
+    fn answer(&mut self, path: u8) {
+        self.silent &= !(1 << path);
+        self.last_answered = path;
+    }
+}
+
 impl Paths {
+    pub(super) fn new(count: u8) -> Self {
+        Self {
+            count,
+            targets: Vec::new(),
+        }
+    }
+
     pub(super) fn grow(&mut self, targets: usize) {
-        self.0
-            .resize(targets.max(self.0.len()), TargetPaths::default());
+        if self.count > 1 && targets > self.targets.len() {
+            self.targets.resize(targets, TargetPaths::default());
+        }
     }
 
-    pub(super) fn note_sent(
+    /// Returns the path of the next ping, and whether that is a scheduled ping out of its turn.
+    #[inline]
+    pub(super) fn choose(
         &mut self,
-        ports: Ports,
         target: TargetIndex,
-        path: u8,
         reason: PingReason,
-    ) {
-        if let Some(paths) = self.0.get_mut(target.get()) {
+        unanswered: u32,
+    ) -> (u8, bool) {
+        let (paths, mask) = (&mut self.targets[target.get()], self.count - 1);
+        let turn = (paths.last_scheduled + 1) & mask;
+        if unanswered == 0 {
+            paths.answer(paths.last_sent);
+            return (turn, false);
+        }
+        let earlier = |steps| paths.last_sent.wrapping_sub(steps) & mask;
+        let working = (1..self.count)
+            .map(earlier)
+            .find(|&path| !paths.is_silent(path));
+        // The only working path may just have lost a raw frame.
+        let best = working.or((unanswered == 1).then_some(paths.last_answered));
+        if reason != PingReason::Schedule {
+            return (best.unwrap_or(earlier(1)), false);
+        }
+        let path = best.filter(|_| paths.is_silent(turn)).unwrap_or(turn);
+        (path, path != turn)
+    }
+
+    #[inline]
+    pub(super) fn note_sent(&mut self, flight: PingInFlight, path: u8) {
+        if let Some(paths) = self.targets.get_mut(flight.target.get()) {
+            paths.silent |= 1 << path;
             paths.last_sent = path;
-            paths.turn = (paths.turn + u8::from(reason == PingReason::Schedule)) % ports.paths;
+            if flight.is_scheduled {
+                paths.last_scheduled = path;
+            }
         }
     }
 
+    #[inline]
     pub(super) fn note_answer(&mut self, target: TargetIndex, path: u8) {
-        if let Some(paths) = self.0.get_mut(target.get()) {
-            paths.last_answered = path;
+        if let Some(paths) = self.targets.get_mut(target.get()) {
+            paths.answer(path);
         }
-    }
-
-    /// Returns the round of the next ping.
-    pub(super) fn choose(&self, ports: Ports, host: Host<'_>, batch: Batch) -> u8 {
-        let (Host { target, row, class }, reason) = (host, batch.reason);
-        let paths = self.0[target.get()];
-        let unanswered = row.sent().wrapping_sub(row.pong().0);
-        let mut path = match reason {
-            PingReason::Schedule => paths.turn + 1,
-            _ => paths.turn.wrapping_sub(unanswered as u8),
-        };
-        // A missed confirming ping counts towards a death, and its path may be the next in
-        // turn. If no retry can make up for that, the verdict comes before the figure.
-        let lacks_retries =
-            class.confirm_interval.is_some() && (batch.are_retries_scarce || !class.retries);
-        let last = paths.last_sent;
-        // A path can repeat if the silence did not begin with a scheduled ping.
-        let repeats = reason != PingReason::Schedule && path % ports.paths == last;
-        if unanswered == 1 && reason != PingReason::Schedule && !lacks_retries {
-            // Engines with raw frames send this ping through a socket. On a dead path, that
-            // check could not show that the raw frames are at fault.
-            path = paths.last_answered;
-        } else if unanswered > 0 && (lacks_retries || repeats) {
-            path = last.wrapping_sub(1);
-        }
-        ports.steer(row.round(), row.sent().wrapping_add(1), path)
     }
 }

@@ -1,7 +1,10 @@
 //! What silent hosts cost a network with limits, and what its limits do to verdicts.
 
+mod nat;
 mod network;
 mod ports;
+mod reachable;
+mod sockets;
 
 use std::time::Duration;
 

@@ -2,7 +2,7 @@
 //! neighbour table.
 
 use std::{
-    collections::{HashMap, VecDeque},
+    collections::{HashMap, HashSet, VecDeque},
     net::IpAddr,
     rc::Rc,
     sync::Arc,
@@ -18,7 +18,12 @@ use heartprobe_rows::{
 };
 use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::State;
-use probe_common::{index::TargetIndex, maps::ProbePolicy, ports::Ports, wire::HEALTH_UNKNOWN};
+use probe_common::{
+    index::TargetIndex,
+    maps::ProbePolicy,
+    ports::{PORTS, Ports},
+    wire::HEALTH_UNKNOWN,
+};
 
 use crate::{
     Prober, ProberShare, Report,
@@ -43,12 +48,36 @@ pub struct Cost {
 /// The loss in percent for a host and the number of a source port.
 pub type PortLoss = fn(u32, u16) -> u64;
 
+/// Random loss that is drawn once for each slice of time.
+#[derive(Clone, Copy)]
+pub struct Bursts {
+    pub seed: u64,
+    pub millis: u64,
+    /// Whether all hosts lose their pings together.
+    pub are_shared: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RawFrames {
+    Unused,
+    Working,
+    Broken,
+}
+
 pub struct Network {
     pub is_alive: fn(u32) -> bool,
+    /// The hosts that random loss, the NAT and the policer affect.
+    pub is_remote: fn(u32) -> bool,
     pub loss_percent: u64,
+    pub bursts: Option<Bursts>,
+    /// For each host, a bit for each source port that reaches nothing.
+    pub dead_ports: Vec<u32>,
+    /// Replaces the prober's choice with the rule of 0.6.0: the next port after each miss.
+    pub never_returns: bool,
     pub port_loss_percent: PortLoss,
-    /// Whether only the second and third ping of a silence arrive, which leave through sockets.
-    pub drops_raw_frames: bool,
+    pub raw_frames: RawFrames,
+    pub pings_by_socket: u32,
+    pub remote_pings: u32,
     /// Whether the kernel refuses to send, by the number of the attempt.
     pub refuses: fn(u64) -> bool,
     attempts: u64,
@@ -61,12 +90,14 @@ pub struct Network {
     replies: VecDeque<(Moment, TargetIndex, u32, u32)>,
     /// Pings per second.
     pub policer: Option<f64>,
+    pub policer_burst: f64,
     tokens: f64,
     refilled: u64,
     is_on_link: bool,
     /// Until when each entry is busy.
     neighbours: HashMap<u32, u64>,
     flows: HashMap<(u32, u16), u64>,
+    stale_flows: HashSet<(u32, u16)>,
     /// By second.
     pings: HashMap<u64, u32>,
     requests: HashMap<u64, u32>,
@@ -91,8 +122,18 @@ impl Network {
                 }
             }
         }
+        if !(self.is_remote)(host) {
+            return is_alive;
+        }
+        self.remote_pings += 1;
+        if self.stale_flows.contains(&(host, port))
+            || self.dead_ports[host as usize] >> port & 1 == 1
+        {
+            return false;
+        }
         if let Some(rate) = self.policer {
-            self.tokens = (self.tokens + rate * (now - self.refilled) as f64 / 1e9).min(50.0);
+            self.tokens =
+                (self.tokens + rate * (now - self.refilled) as f64 / 1e9).min(self.policer_burst);
             self.refilled = now;
             if self.tokens < 1.0 {
                 return false;
@@ -100,7 +141,51 @@ impl Network {
             self.tokens -= 1.0;
         }
         let loss_percent = self.loss_percent + (self.port_loss_percent)(host, port);
-        is_alive && mix(mix(now) ^ u64::from(host)) % 100 >= loss_percent
+        let draw = self.bursts.map_or(mix(now) ^ u64::from(host), |bursts| {
+            let own = mix(bursts.seed << 32 | u64::from(if bursts.are_shared { 0 } else { host }));
+            own ^ mix((now / 1_000_000 + own % bursts.millis) / bursts.millis)
+        });
+        is_alive && mix(draw) % 100 >= loss_percent
+    }
+
+    /// Gives the NAT a new address. Its sessions pass nothing until they have been idle for 120 s.
+    pub fn renumber_nat(&mut self) {
+        self.stale_flows = self.flows.keys().copied().collect();
+    }
+
+    fn transmit(
+        &mut self,
+        table: &Table,
+        targets: &mut Vec<TargetIndex>,
+        departures: &mut Vec<Departure>,
+        is_dropped: bool,
+    ) {
+        let at = Moment(self.clock.now());
+        for target in targets.drain(..) {
+            let row = &table.rows()[target];
+            let seq = row.open();
+            self.attempts += 1;
+            let left = !(self.refuses)(self.attempts);
+            let port = if self.never_returns {
+                self.observed.target_states.scheduled_missed(target) as u16 % PORTS
+            } else {
+                self.ports.index(row.round(), seq)
+            };
+            if left
+                && !is_dropped
+                && self.answers(target.0, port, at.0)
+                && let Some(rtt) = (self.rtt)(at.0 / SECOND)
+            {
+                self.replies.push_back((at + self.delay, target, seq, rtt));
+                self.deliver(at);
+            }
+            departures.push(Departure {
+                target,
+                seq,
+                at,
+                left,
+            });
+        }
     }
 
     fn deliver(&mut self, now: Moment) {
@@ -124,28 +209,28 @@ impl Engine for Network {
         targets: &mut Vec<TargetIndex>,
         departures: &mut Vec<Departure>,
     ) -> Result<(), EngineError> {
-        let at = Moment(self.clock.now());
-        for target in targets.drain(..) {
-            let row = &table.rows()[target];
-            let seq = row.open();
-            self.attempts += 1;
-            let left = !(self.refuses)(self.attempts);
-            let is_dropped = self.drops_raw_frames && !matches!(seq - row.pong().0, 2 | 3);
-            if left
-                && !is_dropped
-                && self.answers(target.0, self.ports.index(row.round(), seq), at.0)
-                && let Some(rtt) = (self.rtt)(at.0 / SECOND)
-            {
-                self.replies.push_back((at + self.delay, target, seq, rtt));
-                self.deliver(at);
-            }
-            departures.push(Departure {
-                target,
-                seq,
-                at,
-                left,
-            });
-        }
+        self.transmit(
+            table,
+            targets,
+            departures,
+            self.raw_frames == RawFrames::Broken,
+        );
+        Ok(())
+    }
+
+    fn sends_raw_frames(&self) -> bool {
+        self.raw_frames != RawFrames::Unused
+    }
+
+    fn send_by_socket(
+        &mut self,
+        table: &Table,
+        _: &[ProbePolicy],
+        targets: &mut Vec<TargetIndex>,
+        departures: &mut Vec<Departure>,
+    ) -> Result<(), EngineError> {
+        self.pings_by_socket += targets.len() as u32;
+        self.transmit(table, targets, departures, false);
         Ok(())
     }
 
@@ -209,7 +294,15 @@ impl Site {
             is_alive: |_| true,
             loss_percent: 0,
             port_loss_percent: |_, _| 0,
-            drops_raw_frames: false,
+            is_remote: |_| true,
+            bursts: None,
+            dead_ports: vec![0; hosts as usize],
+            never_returns: false,
+            raw_frames: RawFrames::Unused,
+            pings_by_socket: 0,
+            remote_pings: 0,
+            policer_burst: 50.0,
+            stale_flows: HashSet::new(),
             refuses: |_| false,
             attempts: 0,
             ports,
@@ -272,6 +365,9 @@ impl Site {
             }
             network.neighbours.retain(|_, until| *until > clock.now());
             network.flows.retain(|_, until| *until > clock.now());
+            network
+                .stale_flows
+                .retain(|flow| network.flows.contains_key(flow));
             cost.neighbours = cost.neighbours.max(network.neighbours.len());
             cost.flows = cost.flows.max(network.flows.len());
             cost.pings = cost.pings.max(network.pings.remove(&second).unwrap_or(0));
@@ -293,6 +389,30 @@ impl Site {
             lost / (answered + lost),
             sum(&|host| states.scheduled_missed(host)) / sum(&|host| states.scheduled(host)),
         ]
+    }
+
+    /// Runs, and also returns the fraction of the remote hosts' scheduled pings that was missed.
+    pub fn run_with_loss(&mut self, seconds: u64) -> (Cost, f64) {
+        let (observed, is_remote, hosts) = (
+            self.network.observed.clone(),
+            self.network.is_remote,
+            self.hosts,
+        );
+        let counts = || {
+            let states = &observed.target_states;
+            let remote = (0..hosts).filter(|&host| is_remote(host)).map(TargetIndex);
+            remote.fold((0, 0), |(missed, all), host| {
+                (
+                    missed + states.scheduled_missed(host),
+                    all + states.scheduled(host),
+                )
+            })
+        };
+        let (before, cost, after) = (counts(), self.run(seconds), counts());
+        (
+            cost,
+            f64::from(after.0 - before.0) / f64::from(after.1 - before.1),
+        )
     }
 
     pub fn count(&self, state: State) -> usize {

@@ -8,7 +8,7 @@ use probe_common::index::TargetIndex;
 
 use super::{
     every,
-    network::{PortLoss, Site},
+    network::{PortLoss, RawFrames, Site},
 };
 
 const HOSTS: u32 = 200;
@@ -196,7 +196,7 @@ fn dead_path_does_not_defeat_the_check_of_raw_frames() {
             let mut site = Site::with_paths(hosts, class, paths);
             site.network.port_loss_percent = fault;
             site.run(60);
-            site.network.drops_raw_frames = true;
+            site.network.raw_frames = RawFrames::Broken;
             let deaths = site.run(200).false_deaths;
             assert_eq!(
                 deaths, 0,
