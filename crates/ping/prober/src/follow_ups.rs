@@ -4,16 +4,21 @@ mod confirm;
 mod deaths;
 mod parents;
 mod retries;
+mod subnets;
 mod witnesses;
 
 use heartprobe_rows::{in_flight::PingInFlight, rejections::Rejections};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::confirm::SuspicionReason;
 
-use self::{confirm::Confirmations, deaths::PendingDeaths, retries::Retries, witnesses::Witnesses};
+use self::{
+    confirm::Confirmations, deaths::PendingDeaths, retries::Retries, subnets::LossySubnets,
+    witnesses::Witnesses,
+};
 pub(crate) use self::{
     deaths::Silent,
     parents::{ParentSilence, Parents},
+    subnets::Extra,
 };
 use crate::context::Context;
 
@@ -22,6 +27,7 @@ use crate::context::Context;
 pub(crate) struct FollowUps {
     pub(crate) confirmations: Confirmations,
     pub(crate) retries: Retries,
+    pub(crate) subnets: LossySubnets,
     pub(crate) witnesses: Witnesses,
     pub(crate) rejections: Rejections,
     pub(crate) deaths: PendingDeaths,

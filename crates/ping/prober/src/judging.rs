@@ -217,6 +217,11 @@ impl Prober {
         observed
             .target_states
             .record_loss(target, lost, flight.is_scheduled, class.loss);
+        if lost > 0 {
+            self.follow_ups
+                .subnets
+                .note_loss(&self.context, target, now);
+        }
         let loss = || observed.target_states.loss(target);
         self.ports.note_answer(flight, path, row, loss);
         // If the timeout is as long as the interval, the next ping may be answered already.

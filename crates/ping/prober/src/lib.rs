@@ -227,6 +227,7 @@ impl Prober {
             self.pings.flights.shrink();
             self.follow_ups.confirmations.shrink();
             self.ports.expire(now);
+            self.follow_ups.subnets.expire(now);
         }
         self.fitness
             .check(&self.context, self.pace.is_behind(), now);
@@ -251,6 +252,7 @@ impl Prober {
             self.follow_ups
                 .retries
                 .next_turn(self.context.schedule.next_due()),
+            self.follow_ups.subnets.next_turn(),
             self.waiting.next_turn(now),
             self.heartbeats.next_check(),
             self.follow_ups.witnesses.next_turn(now),

@@ -16,7 +16,10 @@ use probe_common::index::TargetIndex;
 
 pub use self::on_link::vacant_request_rate;
 pub(crate) use self::{on_link::WaitingPings, pace::Pace};
-use crate::{Prober, context::prefetch, ping_reason::PingReason, ports::Choice, timing::seconds};
+use crate::{
+    Prober, context::prefetch, follow_ups::Extra, ping_reason::PingReason, ports::Choice,
+    timing::seconds,
+};
 
 /// Pings for one call of the engine: few enough that one timestamp is right for all.
 const BATCH: usize = 1024;
@@ -35,7 +38,7 @@ pub(super) struct Pings {
 }
 
 impl Prober {
-    /// Sends every ping that is due at `now`.
+    /// Sends every ping that is due at `now`, with the retries and trials that wait for them.
     pub(super) fn ping(
         &mut self,
         now: Moment,
@@ -63,6 +66,8 @@ impl Prober {
             let rows = self.context.observed.table.rows();
             due.retain(|&target| rows[target].address().is_none() || listener.admit(target, now));
         }
+        let held = self.follow_ups.subnets.release(&self.context, &due, now);
+        self.send(&held.urgent, PingReason::Retry, engine, clock)?;
         for batch in due.chunks_mut(BATCH) {
             // A policer drops the end of a burst, which must not always hold the same targets.
             batch.rotate_left(mix(now.0) as usize % batch.len());
@@ -70,7 +75,8 @@ impl Prober {
         }
         due.clear();
         self.pings.targets = due;
-        Ok(())
+        self.send(&held.early, PingReason::Retry, engine, clock)?;
+        self.send_trials(held.trials, now, engine, clock)
     }
 
     /// Sends the retries that are due at `now`.
@@ -81,7 +87,13 @@ impl Prober {
         clock: &dyn Clock,
     ) -> Result<(), EngineError> {
         let (retries, rejections) = (&mut self.follow_ups.retries, &self.follow_ups.rejections);
-        let due = retries.take_due(&self.context, rejections, self.pace.is_behind(), now);
+        let due = retries.take_due(
+            &self.context,
+            rejections,
+            &mut self.follow_ups.subnets,
+            self.pace.is_behind(),
+            now,
+        );
         self.send(&due, PingReason::Retry, engine, clock)
     }
 
@@ -98,18 +110,45 @@ impl Prober {
         self.send(&due, PingReason::Confirmation, engine, clock)
     }
 
-    /// Sends the trials that are due, as far as retries leave any budget.
+    /// Sends the trials that are due.
     pub(super) fn try_first_ports(
         &mut self,
         now: Moment,
         engine: &mut dyn Engine,
         clock: &dyn Clock,
     ) -> Result<(), EngineError> {
-        let (context, retries) = (&self.context, &mut self.follow_ups.retries);
+        let (context, subnets) = (&self.context, &mut self.follow_ups.subnets);
         let mut due = self.ports.take_trial_candidates(now);
         due.retain(|&target| {
+            let host = context.host(target);
+            let is_wanted = context.schedule.has(target) && self.ports.wants_trial(host, now);
+            let waits = is_wanted && subnets.is_lossy(host.row);
+            if waits {
+                subnets.hold(
+                    context,
+                    target,
+                    Extra::Trial,
+                    now + host.class.interval / 10,
+                );
+            }
+            is_wanted && !waits
+        });
+        self.send_trials(due, now, engine, clock)
+    }
+
+    /// Sends trials, as far as retries leave any budget.
+    fn send_trials(
+        &mut self,
+        mut due: Vec<TargetIndex>,
+        now: Moment,
+        engine: &mut dyn Engine,
+        clock: &dyn Clock,
+    ) -> Result<(), EngineError> {
+        let (context, retries) = (&self.context, &mut self.follow_ups.retries);
+        due.sort_unstable();
+        due.dedup();
+        due.retain(|&target| {
             !self.pace.is_behind()
-                && context.schedule.has(target)
                 && self.ports.wants_trial(context.host(target), now)
                 && retries.grant_trial(context, now)
         });

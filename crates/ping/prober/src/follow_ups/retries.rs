@@ -1,7 +1,8 @@
 //! Times the retries that [`heartprobe_fleet::retry`] plans for silent targets.
 //!
 //! A policer has the most tokens just before a burst of scheduled pings, and none just after it. So
-//! retries wait for the next burst, and lead it.
+//! retries wait for the next burst, and lead it. For the policer of one site, see
+//! [`super::subnets`].
 //!
 //! A prober that is behind schedule sends at most 5,000 retries a second.
 //!
@@ -14,7 +15,7 @@
 //! next. When the budget is used up, hosts are judged with fewer retries, and
 //! `heartprobe_retries_skipped_total` rises.
 
-use std::{cmp::Reverse, collections::BinaryHeap, net::IpAddr, time::Duration};
+use std::{cmp::Reverse, collections::BinaryHeap, time::Duration};
 
 use foldhash::HashMap;
 use heartprobe_fleet::{
@@ -26,6 +27,7 @@ use heartprobe_time::{Moment, nanos};
 use heartprobe_verdicts::verdict::State;
 use probe_common::{index::TargetIndex, row::Row};
 
+use super::subnets::{Extra, LossySubnets, Subnet};
 use crate::context::Context;
 
 /// Retries that are due within this time are sent together. Otherwise each would wake the loop.
@@ -54,26 +56,6 @@ pub(crate) struct Retries {
     scarce_until: Moment,
     /// When the newest answered ping to each subnet left. Recorded only while retries are scarce.
     answered: HashMap<Subnet, Moment>,
-}
-
-/// Hosts that tend to fail together: those of one class in one /24 or /64.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-struct Subnet {
-    class: u16,
-    prefix: u64,
-}
-
-impl Subnet {
-    fn of(row: &Row) -> Self {
-        let prefix = row.address().map_or(0, |(address, _)| match address.ip() {
-            IpAddr::V4(ip) => u64::from(ip.to_bits() >> 8),
-            IpAddr::V6(ip) => (ip.to_bits() >> 64) as u64,
-        });
-        Self {
-            class: row.class().0,
-            prefix,
-        }
-    }
 }
 
 /// The retries of one target.
@@ -196,6 +178,7 @@ impl Retries {
         &mut self,
         context: &Context,
         rejections: &Rejections,
+        subnets: &mut LossySubnets,
         is_behind: bool,
         now: Moment,
     ) -> Vec<TargetIndex> {
@@ -218,24 +201,31 @@ impl Retries {
             let Some(series) = self.pop_due(now) else {
                 break;
             };
-            if is_still_silent(context, rejections, series, now) {
-                match self.advance(context, series, now) {
-                    Some(RetryNeed::Early | RetryNeed::Spare) => early.push(series.target),
-                    Some(RetryNeed::Urgent {
-                        has_live_subnet: true,
-                        ..
-                    }) => first.push(series.target),
-                    Some(RetryNeed::Urgent { .. }) => urgent.push(series.target),
-                    None => {}
-                }
+            if !is_still_silent(context, rejections, series, now) {
+                continue;
+            }
+            match self.advance(context, subnets, series, now) {
+                Some(RetryNeed::Early | RetryNeed::Spare) => early.push(series.target),
+                Some(RetryNeed::Urgent {
+                    has_live_subnet: true,
+                    ..
+                }) => first.push(series.target),
+                Some(RetryNeed::Urgent { .. }) => urgent.push(series.target),
+                None => {}
             }
         }
         [first, urgent, early].concat()
     }
 
     /// Asks the budget for a retry that is due, and queues the following one. Returns `None` if the
-    /// budget refuses.
-    fn advance(&mut self, context: &Context, mut series: Series, now: Moment) -> Option<RetryNeed> {
+    /// budget refuses, or if the retry waits in `subnets`.
+    fn advance(
+        &mut self,
+        context: &Context,
+        subnets: &mut LossySubnets,
+        mut series: Series,
+        now: Moment,
+    ) -> Option<RetryNeed> {
         let row = context.row(series.target);
         let class = context.class(row);
         let urgent_from = series
@@ -259,6 +249,7 @@ impl Retries {
             }
         };
         let is_granted = self.budget.take(need);
+        let waits = is_granted && subnets.is_lossy(row);
         if is_granted {
             // An earlier silence of this target may have had delayed retries, see `retry_rest`.
             if need != RetryNeed::Early && self.are_scarce(now) {
@@ -281,10 +272,23 @@ impl Retries {
                 series.continue_with(left, class, now);
             }
         }
+        if waits {
+            let extra = if need == RetryNeed::Early {
+                // Denser retries would often find no scheduled ping to follow. They leave later.
+                let sparse = now + class.urgent_retry_time(0) / 10;
+                series.next = series.next.max(sparse.min(urgent_from));
+                Extra::EarlyRetry
+            } else {
+                Extra::UrgentRetry
+            };
+            // It must leave before the next one is due.
+            let wait = series.next.min(series.end).since(now) * 9 / 10;
+            subnets.hold(context, series.target, extra, now + wait);
+        }
         if series.left > 0 {
             self.due.push(Reverse(series));
         }
-        is_granted.then_some(need)
+        (is_granted && !waits).then_some(need)
     }
 }
 

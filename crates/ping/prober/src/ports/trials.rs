@@ -123,8 +123,6 @@ impl Trials {
         while let Some(retry) = self.retried.pop_ended(now) {
             self.queue(retry.target);
         }
-        self.queued.sort_unstable();
-        self.queued.dedup();
         std::mem::take(&mut self.queued)
     }
 

@@ -2,6 +2,7 @@
 
 mod nat;
 mod network;
+mod policer;
 mod ports;
 mod reachable;
 mod sockets;
