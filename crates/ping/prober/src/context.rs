@@ -139,3 +139,11 @@ pub(crate) fn address(row: &Row) -> Option<SocketAddr> {
     let (address, port) = row.address()?;
     Some(SocketAddr::new(address.ip(), port))
 }
+
+/// Sets the source port of a row. Usually it is the same, which spares an atomic write.
+#[inline]
+pub(crate) fn set_round(row: &Row, round: u8) {
+    if round != row.round() {
+        row.set_round(round);
+    }
+}

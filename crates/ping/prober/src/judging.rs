@@ -29,7 +29,7 @@ pub(crate) use self::{
 use self::{figures::record_result, rivals::own_answer};
 use crate::{
     Prober,
-    context::prefetch,
+    context::{prefetch, set_round},
     follow_ups::Silent,
     timing::{COUNT_DELAY, GRACE, seconds},
 };
@@ -145,10 +145,7 @@ impl Prober {
         self.judge(flight.target, row.class(), outcome, now);
         if outcome == Outcome::Missed {
             let host = self.context.host(flight.target);
-            let round = self.ports.after_miss(host, flight, now);
-            if round != row.round() {
-                row.set_round(round);
-            }
+            set_round(row, self.ports.after_miss(host, flight, now));
             self.follow_ups
                 .suspect(&self.context, SuspicionReason::Missed, flight, now);
             let class = self.context.class(row);

@@ -19,6 +19,7 @@ pub(super) enum PingReason {
 
 impl PingReason {
     /// Returns a ping that left for this reason.
+    #[inline]
     pub(super) fn flight(self, target: TargetIndex, seq: u32, at: Moment) -> PingInFlight {
         PingInFlight {
             is_retry: matches!(self, Self::Retry | Self::Trial),

@@ -68,18 +68,24 @@ impl PortChooser {
         self.paths.grow(targets);
     }
 
-    /// Returns whether a target's next ping leaves like its last one, so that there is no need to
-    /// [choose](Self::choose).
+    /// Returns the round of the next ping to a target that answers and needs no socket. Other
+    /// targets take the slower [`Self::choose`].
     #[inline]
-    pub(crate) fn is_routine(&self, target: TargetIndex, row: &Row) -> bool {
-        self.ports.paths == 1
-            && row.pong().0 == row.sent()
-            && !self.trials.has(target)
-            && !self.sockets.is_pinned(target)
+    pub(crate) fn routine_round(&mut self, target: TargetIndex, row: &Row) -> Option<u8> {
+        if row.pong().0 != row.sent() || self.trials.has(target) || self.sockets.is_pinned(target) {
+            return None;
+        }
+        if self.ports.paths == 1 {
+            return Some(row.round());
+        }
+        let (path, _) = self.paths.choose(target, PingReason::Schedule, 0);
+        Some(
+            self.ports
+                .steer(row.round(), row.sent().wrapping_add(1), path),
+        )
     }
 
     /// Chooses how the next ping leaves. `has_raw_frames`: the engine may send raw frames.
-    #[inline]
     pub(crate) fn choose(
         &mut self,
         host: Host<'_>,

@@ -17,7 +17,11 @@ use probe_common::index::TargetIndex;
 pub use self::on_link::vacant_request_rate;
 pub(crate) use self::{on_link::WaitingPings, pace::Pace};
 use crate::{
-    Prober, context::prefetch, follow_ups::Extra, ping_reason::PingReason, ports::Choice,
+    Prober,
+    context::{prefetch, set_round},
+    follow_ups::Extra,
+    ping_reason::PingReason,
+    ports::Choice,
     timing::seconds,
 };
 
@@ -215,16 +219,15 @@ impl Prober {
         self.pings.choices.clear();
         targets.retain(|&target| {
             let row = &rows[target];
-            if self.ports.is_routine(target, row) {
+            if let Some(round) = self.ports.routine_round(target, row) {
+                set_round(row, round);
                 states.save_rtt(target, row);
                 return true;
             }
             let choice = self
                 .ports
                 .choose(self.context.host(target), reason, has_raw_frames);
-            if choice.round != row.round() {
-                row.set_round(choice.round);
-            }
+            set_round(row, choice.round);
             // The ping before the trial may not have been judged yet.
             if !choice.follows_trial {
                 states.save_rtt(target, row);

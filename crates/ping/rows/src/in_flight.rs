@@ -51,6 +51,7 @@ pub struct PingInFlight {
 
 impl PingInFlight {
     /// Returns a scheduled ping.
+    #[inline]
     pub const fn new(target: TargetIndex, seq: u32, at: Moment) -> Self {
         Self {
             target,

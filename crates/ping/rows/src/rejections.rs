@@ -96,7 +96,10 @@ impl Rejections {
 
     /// Forgets a target that has answered, or whose number was reused.
     pub fn forget(&mut self, target: TargetIndex) {
-        self.last.remove(&target);
+        // This runs for each pong, and even an empty map would hash the key.
+        if !self.last.is_empty() {
+            self.last.remove(&target);
+        }
     }
 
     /// Forgets the addresses, which may be those of other hosts now.

@@ -32,6 +32,7 @@ impl TargetBitmap {
     }
 }
 
+#[inline]
 fn position(target: TargetIndex) -> (usize, u64) {
     (target.get() / 64, 1 << (target.0 % 64))
 }

@@ -30,6 +30,7 @@ impl TargetPaths {
         self.silent & 1 << path != 0
     }
 
+    #[inline]
     fn answer(&mut self, path: u8) {
         self.silent &= !(1 << path);
         self.last_answered = path;
