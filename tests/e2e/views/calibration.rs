@@ -125,7 +125,7 @@ impl Minute {
 
     fn quantile(self, truth: &Truth, scope: &str, quantile: f64) -> Option<Bounds> {
         let readings: Vec<_> = (1..=12).map(|number| self.reading(number)).collect();
-        truth.quantile(scope, &readings, 5.0, quantile)
+        truth.judged_quantile(scope, &readings, 5.0, quantile)
     }
 
     fn loss(self, truth: &Truth, scope: &str) -> Option<Bounds> {

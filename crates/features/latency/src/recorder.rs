@@ -1,6 +1,8 @@
 //! Records the history of delay and loss, on a thread of its own. It samples what the probers keep anyway, so neither it nor its disk
 //! can delay a ping.
 
+#[cfg(test)]
+mod calibration_tests;
 mod downtime;
 pub mod fine;
 mod sampler;

@@ -159,7 +159,7 @@ impl RecentPings {
     }
 
     /// Returns a target's last pings, oldest first.
-    pub fn get(&self, target: TargetIndex) -> impl Iterator<Item = PingResult> {
+    pub fn get(&self, target: TargetIndex) -> impl DoubleEndedIterator<Item = PingResult> {
         let halves = self
             .ring(target)
             .map(|ring| ring.pings.split_at(ring.next.load(Acquire).into()));

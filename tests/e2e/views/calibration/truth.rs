@@ -103,22 +103,32 @@ impl HostLog {
         let pings = self.scheduled.iter().rev();
         pings.filter(move |ping| ping.time < end && (misses == Misses::All || !ping.is_in_outage))
     }
+}
 
-    /// Returns the round-trip time of the newest reply at a reading.
-    fn newest(&self, [earliest, latest]: Bounds, max_age: f64) -> Option<Bounds> {
-        let before = self
-            .replies
-            .iter()
-            .rfind(|(time, _)| *time < earliest - 0.2);
-        let since = before
-            .map_or(0.0, |(time, _)| *time)
-            .max(earliest - max_age);
-        let possible = self
-            .replies
-            .iter()
-            .filter(|(time, _)| (since..latest).contains(time));
-        union(possible.map(|(_, rtt)| *rtt))
-    }
+/// Returns the round-trip time of the newest reply at a reading.
+fn newest(replies: &[(f64, Bounds)], [earliest, latest]: Bounds, max_age: f64) -> Option<Bounds> {
+    let before = replies.iter().rfind(|(time, _)| *time < earliest - 0.2);
+    let since = before
+        .map_or(0.0, |(time, _)| *time)
+        .max(earliest - max_age);
+    let possible = replies
+        .iter()
+        .filter(|(time, _)| (since..latest).contains(time));
+    union(possible.map(|(_, rtt)| *rtt))
+}
+
+fn ranks_beside(rtts: &[Bounds], quantile: f64) -> Option<Bounds> {
+    let last = rtts.len().checked_sub(1)?;
+    let rank = quantile * last as f64;
+    let ranks = [
+        (rank as usize).saturating_sub(1),
+        (rank.ceil() as usize + 1).min(last),
+    ];
+    Some([0, 1].map(|side| {
+        let mut times: Vec<_> = rtts.iter().map(|rtt| rtt[side]).collect();
+        times.sort_by(f64::total_cmp);
+        times[ranks[side]]
+    }))
 }
 
 impl Truth {
@@ -176,24 +186,30 @@ impl Truth {
         quantile: f64,
     ) -> Option<Bounds> {
         let hosts = self.hosts(scope).into_iter();
-        let rtts: Vec<_> = hosts
-            .flat_map(|host| {
-                readings
-                    .iter()
-                    .filter_map(move |&at| host.newest(at, max_age))
-            })
-            .collect();
-        let last = rtts.len().checked_sub(1)?;
-        let rank = quantile * last as f64;
-        let ranks = [
-            (rank as usize).saturating_sub(1),
-            (rank.ceil() as usize + 1).min(last),
-        ];
-        Some([0, 1].map(|side| {
-            let mut times: Vec<_> = rtts.iter().map(|rtt| rtt[side]).collect();
-            times.sort_by(f64::total_cmp);
-            times[ranks[side]]
-        }))
+        let rtts = hosts.flat_map(|host| {
+            readings
+                .iter()
+                .filter_map(move |&at| newest(&host.replies, at, max_age))
+        });
+        ranks_beside(&rtts.collect::<Vec<_>>(), quantile)
+    }
+
+    /// Returns the same of the last answered pings whose timeout has ended.
+    pub fn judged_quantile(
+        &self,
+        scope: &str,
+        readings: &Readings,
+        max_age: f64,
+        quantile: f64,
+    ) -> Option<Bounds> {
+        let rtts = self.hosts(scope).into_iter().flat_map(|host| {
+            let judged = |ping: &Ping| Some((ping.time + TIMEOUT, ping.rtt?));
+            let replies: Vec<_> = host.scheduled.iter().filter_map(judged).collect();
+            readings
+                .iter()
+                .filter_map(move |&at| newest(&replies, at, max_age))
+        });
+        ranks_beside(&rtts.collect::<Vec<_>>(), quantile)
     }
 
     /// Returns the loss between two readings.

@@ -1,9 +1,9 @@
 //! Samples every host into the series that it belongs to: its own, its group's and its zones'.
 //!
 //! A step holds the 5th, 25th, 50th, 75th and 95th percentile of the round-trip times. The monitor
-//! samples each host's newest reply every 5 s, or every 20 s above 50,000 hosts. The percentiles of
-//! a longer step are estimated from those of its parts, except for a single host's 15 minutes. A
-//! step's loss counts every ping outside of outages.
+//! samples each host's last answered ping every 5 s, or every 20 s above 50,000 hosts. The
+//! percentiles of a longer step are estimated from those of its parts, except for a single host's
+//! 15 minutes. A step's loss counts every ping outside of outages.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -13,7 +13,7 @@ use std::{
 
 use heartprobe_fleet::{Fleet, Target};
 use heartprobe_live::{parent_windows::ParentWindows, snapshot::Live};
-use heartprobe_rows::packed_rtt::PackedRtt;
+use heartprobe_rows::{Observed, packed_rtt::PackedRtt, recent_pings::PingResult};
 use probe_common::index::TargetIndex;
 
 use super::downtime::{self, Change, OutageClock};
@@ -90,6 +90,18 @@ fn parent_cover(live: &Live, fleet: &Fleet) -> impl Fn(&Target) -> bool {
     }
 }
 
+/// Returns the round-trip time (ns) of a host's last answered ping whose timeout has ended.
+///
+/// The newest reply would favour fast ones: a slow reply is still under way at one sample, and
+/// overwritten by the next. It serves only in fleets that are too large to keep recent pings.
+fn judged_rtt(observed: &Observed, host: TargetIndex) -> u32 {
+    let mut pings = observed.recent_pings.get(host).rev();
+    pings.find_map(PingResult::rtt).map_or_else(
+        || observed.table.rows()[host].pong().1,
+        |rtt| rtt.as_nanos().try_into().unwrap_or(u32::MAX),
+    )
+}
+
 impl Sampler {
     pub fn new(board: Arc<LatencyBoard>, most_hosts: usize) -> Self {
         Self {
@@ -126,12 +138,12 @@ impl Sampler {
         for (host, target) in snapshot.fleet.iter() {
             let cursor = &mut self.cursors[host.get()];
             let tally = live.observed.target_states.tally(host);
-            let (seq, rtt) = rows[host].pong();
+            let (seq, _) = rows[host].pong();
             let pings = [0, 1].map(|at| tally[at].wrapping_sub(cursor.tally[at]));
             // Counts go back when a target is removed and its number is used again.
             let is_same_host = seq >= cursor.seq && pings.iter().all(|&count| count < 1 << 15);
             let pings = if is_same_host { pings } else { [0; 2] };
-            let rtt = (seq != 0 && seq != cursor.seq).then_some(rtt);
+            let rtt = (pings[0] > 0).then(|| judged_rtt(&live.observed, host));
             (cursor.seq, cursor.tally) = (seq, tally);
             let changed = changes.next_if(|&(&next, _)| next == host);
             let verdict = snapshot.verdict(host);

@@ -1,0 +1,125 @@
+//! Holds the sampler's delay and loss against known links at the default interval, in virtual time.
+
+use std::{collections::HashMap, sync::Arc};
+
+use heartprobe_fleet::{Class, TargetId};
+use heartprobe_live::{snapshot::Live, verdicts::Verdict};
+use heartprobe_rows::recent_pings::PingResult;
+use heartprobe_time::Moment;
+use heartprobe_verdicts::{cause::Cause, verdict::State};
+use heartprobe_web::testing::labelled;
+use probe_common::index::TargetIndex;
+
+use super::{PERIOD, sampler::Sampler};
+use crate::{Series, Summary, board::LatencyBoard};
+
+/// The resolution of the virtual clock, ms.
+const TICK: u64 = 20;
+
+/// Returns the delay of a host's n-th ping, ms; `None` if the ping is lost.
+type Link = fn(u32, u32) -> Option<u64>;
+
+fn id(host: u32) -> TargetId {
+    TargetId {
+        group: "web".into(),
+        target: host.to_string().into(),
+    }
+}
+
+/// The hosts of the group `web` in the site `fra`. Their pings leave 100 ms apart.
+struct Site {
+    live: Arc<Live>,
+    sampler: Sampler,
+    /// In ms.
+    now: u64,
+    last_minute: HashMap<u64, Summary>,
+}
+
+impl Site {
+    fn new(hosts: u32) -> Self {
+        let live = labelled((0..hosts).map(|_| ("site", "fra".to_owned()))).live;
+        let mut settings = (**live.incidents.settings.load()).clone();
+        settings.topology = vec!["site".to_owned()];
+        live.incidents.settings.store(settings.into());
+        for host in (0..hosts).map(TargetIndex) {
+            let up = Verdict::new(State::Up, &Cause::Answers, Moment(0));
+            live.published.verdicts.set(host, up);
+        }
+        Self {
+            sampler: Sampler::new(live.extensions.board::<LatencyBoard>(), usize::MAX),
+            live,
+            now: 0,
+            last_minute: HashMap::new(),
+        }
+    }
+
+    fn play(&mut self, seconds: u64, link: Link) {
+        for _ in 0..seconds * 1_000 / TICK {
+            let fleet = self.live.fleet.load_full();
+            for (host, target) in fleet.iter() {
+                self.ping(host, fleet.class_of(target), link);
+            }
+            self.now += TICK;
+            if self.now.is_multiple_of(PERIOD.as_millis() as u64) {
+                self.sampler.sample(&self.live, self.now);
+            }
+            if self.now.is_multiple_of(60_000) {
+                self.last_minute = self.sampler.take(1.0).into_iter().collect();
+            }
+        }
+    }
+
+    /// Records a reply when it arrives, and a result at the timeout, as engine and prober do.
+    fn ping(&self, host: TargetIndex, class: &Class, link: Link) {
+        let Some(elapsed) = self.now.checked_sub(100 * u64::from(host.0)) else {
+            return;
+        };
+        let (age, observed) = (
+            elapsed % class.interval.as_millis() as u64,
+            &self.live.observed,
+        );
+        let row = &observed.table.rows()[host];
+        let seq = if age == 0 { row.open() } else { row.sent() };
+        let delay = link(host.0, seq);
+        if delay == Some(age) {
+            row.record(seq, age as u32 * 1_000_000, false, 0, 0);
+        }
+        if age == class.timeout.as_millis() as u64 {
+            let result = delay.map_or(PingResult::Missed, |ms| {
+                PingResult::Answered(ms * 1_000_000)
+            });
+            observed.recent_pings.add(host, seq, result);
+            let states = &observed.target_states;
+            states.record_loss(host, delay.is_none().into(), delay.is_some(), class.loss);
+        }
+    }
+
+    /// Returns the last minute's median and p95 in ms, and its loss in percent.
+    fn figures(&self, series: &Series) -> Option<[u32; 3]> {
+        let minute = self.last_minute[&series.key()];
+        let [_, _, median, _, p95] = minute.rtts?.map(|nanos| f64::from(nanos) / 1e6);
+        Some([median, p95, 100.0 * minute.loss?].map(|figure| figure.round() as u32))
+    }
+}
+
+fn fra() -> Series {
+    Series::zone(&[("site", "fra")])
+}
+
+#[test]
+fn spikes_show_whenever_a_ping_leaves() {
+    assert_eq!(Class::default().interval, PERIOD);
+    let mut site = Site::new(50);
+    site.play(120, |_, ping| Some(if ping % 4 == 0 { 600 } else { 20 }));
+    for series in (0..50).map(|host| Series::host(&id(host))).chain([fra()]) {
+        assert_eq!(site.figures(&series), Some([20, 600, 0]), "{series:?}");
+    }
+}
+
+#[test]
+fn fleet_without_recent_pings_has_figures() {
+    let mut site = Site::new(4);
+    site.live.observed.recent_pings.set_fleet_size(1_000_000);
+    site.play(60, |_, ping| (ping % 4 > 0).then_some(40));
+    assert_eq!(site.figures(&fra()), Some([40, 40, 25]));
+}
