@@ -1,9 +1,9 @@
 //! Holds the sampler's delay and loss against known links at the default interval, in virtual time.
 
-use std::{collections::HashMap, sync::Arc};
+use std::{collections::HashMap, sync::Arc, time::UNIX_EPOCH};
 
 use heartprobe_fleet::{Class, TargetId};
-use heartprobe_live::{snapshot::Live, verdicts::Verdict};
+use heartprobe_live::{maintenance::HostList, snapshot::Live, verdicts::Verdict};
 use heartprobe_rows::recent_pings::PingResult;
 use heartprobe_time::Moment;
 use heartprobe_verdicts::{cause::Cause, verdict::State};
@@ -122,4 +122,37 @@ fn fleet_without_recent_pings_has_figures() {
     site.live.observed.recent_pings.set_fleet_size(1_000_000);
     site.play(60, |_, ping| (ping % 4 > 0).then_some(40));
     assert_eq!(site.figures(&fra()), Some([40, 40, 25]));
+}
+
+#[test]
+fn hosts_in_a_window_count_only_in_their_own_graphs() {
+    let link: Link = |host, ping| {
+        if host < 3 {
+            (ping % 4 != 1).then_some(200)
+        } else {
+            Some(20)
+        }
+    };
+    for (in_window, expected) in [(3, Some([20, 20, 0])), (10, None)] {
+        let mut site = Site::new(10);
+        let list = HostList {
+            hosts: "some".into(),
+            keys: (0..in_window).map(|host| id(host).key()).collect(),
+            until_up: false,
+            service: None,
+        };
+        let mut windows = list.into_windows("a", "", UNIX_EPOCH, None);
+        assert!(site.live.maintenance.add_all(windows.clone()));
+        site.play(63, link);
+        assert_eq!(site.figures(&fra()), expected);
+        assert_eq!(site.figures(&Series::group("web")), expected);
+        assert_eq!(site.figures(&Series::host(&id(0))), Some([200, 200, 25]));
+
+        windows[0].ended = true;
+        assert!(site.live.maintenance.add_all(windows));
+        site.play(57, |_, _| Some(20));
+        assert_eq!(site.figures(&fra()), Some([20, 20, 0]));
+        site.play(60, link);
+        assert_eq!(site.figures(&fra()), Some([20, 200, 8]));
+    }
 }

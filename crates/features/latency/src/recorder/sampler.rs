@@ -12,7 +12,9 @@ use std::{
 };
 
 use heartprobe_fleet::{Fleet, Target};
-use heartprobe_live::{parent_windows::ParentWindows, snapshot::Live};
+use heartprobe_live::{
+    maintenance::TargetsInMaintenance, parent_windows::ParentWindows, snapshot::Live,
+};
 use heartprobe_rows::{Observed, packed_rtt::PackedRtt, recent_pings::PingResult};
 use probe_common::index::TargetIndex;
 
@@ -55,6 +57,8 @@ pub(super) struct Sampler {
     clocks: Vec<OutageClock>,
     /// When the last sample was due, ms of the monotonic clock.
     last_due: Option<u64>,
+    /// The hosts that were in a window then.
+    last_maintenance: Arc<TargetsInMaintenance>,
     /// The series of single hosts. A large fleet has few.
     host_series: BTreeMap<TargetIndex, u32>,
     series: Vec<Collected>,
@@ -161,13 +165,23 @@ impl Sampler {
                     latest,
                 )
             };
-            let own = self.host_series.get(&host);
-            for &series in self.scopes[cursor.scopes as usize].iter().chain(own) {
+            // The first sample after a window still has pings from within it.
+            let is_excused =
+                state == HostState::Maintenance || self.last_maintenance.contains_key(&host);
+            let shared = self.scopes[cursor.scopes as usize].iter();
+            let shared = shared.map(|&series| (series, !is_excused));
+            let own = self.host_series.get(&host).map(|&series| (series, true));
+            for (series, is_measured) in shared.chain(own) {
                 let samples = &mut self.series[series as usize].samples;
-                samples.add(state, rtt, pings);
+                if is_measured {
+                    samples.add(state, rtt, pings);
+                } else {
+                    samples.add(state, None, [0; 2]);
+                }
                 samples.correct_downtime(correction);
             }
         }
+        self.last_maintenance = snapshot.maintenance.clone();
     }
 
     /// Gives changed hosts the series of their group and zones; `None` if one needs a new series.
