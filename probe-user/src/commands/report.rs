@@ -333,7 +333,7 @@ fn write_network(
 ) -> fmt::Result {
     let scopes = network.scopes.iter().map(|one| {
         [
-            one.scope.clone(),
+            one.scope.clone() + if one.requests { " (HTTP or TLS)" } else { "" },
             delay(one.rtt_median_seconds),
             delay(one.rtt_p95_seconds),
             one.loss

@@ -102,6 +102,8 @@ struct LatencyReport {
     missing: Option<String>,
     /// The part of a group or zone that the steps and the availability cover; `null`: all of it.
     shard: Option<Shard>,
+    /// Whether the delay and loss of this group or zone now include HTTP or TLS targets.
+    requests: bool,
     /// The monitors that observe a host that this monitor does not.
     observers: Vec<Observer>,
     /// Which damaged files affect the steps or the availability; `null`: none.
@@ -164,6 +166,7 @@ async fn get_latency(
             .map(|series| series.name().to_owned()),
         missing: subject.missing.clone(),
         shard: subject.shard,
+        requests: subject.series.iter().any(|own| board.has_requests(own)),
         observers: shard::observers(&shared, subject.elsewhere.as_ref()).await,
         damage: None,
         since: rfc3339(times.start * 1_000),

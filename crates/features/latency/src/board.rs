@@ -46,6 +46,11 @@ impl LatencyBoard {
         Tier::fitting([times.start, times.end], now, points)
     }
 
+    /// Returns whether the delay and loss of a group or zone now include HTTP or TLS targets.
+    pub fn has_requests(&self, series: &Series) -> bool {
+        self.outline.load().with_requests.contains(series)
+    }
+
     /// Returns whether each target of a class has a series.
     pub fn records_hosts(&self, class: &Class) -> bool {
         class.history.unwrap_or_else(|| self.has_room.load(Relaxed))

@@ -2,9 +2,11 @@
 //!
 //! The sampler lists them while it assigns hosts to series, so no request has to visit every host.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 
 use heartprobe_fleet::{Fleet, Target};
+
+use crate::Series;
 
 /// The sites and the groups that have hosts on this monitor.
 #[derive(Debug, Default)]
@@ -12,6 +14,8 @@ pub struct Outline {
     /// The name and the value of the first label of `topology`.
     pub sites: BTreeSet<[String; 2]>,
     pub groups: BTreeSet<String>,
+    /// The groups and zones whose delay and loss include HTTP or TLS targets.
+    pub with_requests: HashSet<Series>,
 }
 
 impl Outline {

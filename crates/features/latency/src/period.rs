@@ -1,6 +1,6 @@
 //! Summarizes whole periods of many series, for reports.
 
-use std::{io, ops::Range};
+use std::{collections::HashSet, io, ops::Range};
 
 use heartprobe_live::snapshot::Live;
 
@@ -21,6 +21,8 @@ const BATCH: usize = 200;
 pub struct PeriodSummaries {
     /// One for each series; none if the monitor records no history. `observed` is in seconds.
     pub summaries: Vec<Summary>,
+    /// The series whose delay and loss now include HTTP or TLS targets.
+    pub with_requests: HashSet<Series>,
     /// A notice of the damaged files that affect them.
     pub damage: Option<String>,
 }
@@ -58,6 +60,7 @@ pub fn summarize(
     }
     Ok(PeriodSummaries {
         summaries,
+        with_requests: board.outline.load().with_requests.clone(),
         damage: note_damage(damaged),
     })
 }

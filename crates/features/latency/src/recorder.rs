@@ -6,6 +6,7 @@ mod calibration_tests;
 mod downtime;
 pub mod fine;
 mod sampler;
+mod scopes;
 #[cfg(test)]
 mod tests;
 

@@ -12,7 +12,7 @@ use std::{
 
 use heartprobe_fleet::{Fleet, Target};
 use heartprobe_incident_types::{Incident, IncidentKind};
-use heartprobe_latency::{PeriodSummaries, Series, Summary, summarize};
+use heartprobe_latency::{PeriodSummaries, Series, summarize};
 use heartprobe_live::{ranking::sort_by_rank, snapshot::Live};
 use heartprobe_time::time_set::overlap;
 
@@ -83,7 +83,7 @@ pub(super) fn make(
         ));
         PeriodSummaries::default()
     });
-    missing.extend(history.damage);
+    missing.extend(history.damage.clone());
 
     incidents.retain(|incident| is_selected(incident, &fleet, query, &scopes));
     if incidents.len() > MAX_INCIDENTS {
@@ -99,7 +99,7 @@ pub(super) fn make(
     }
     sort_by_rank(&mut incidents, |incident| period(incident).start.into());
     NetworkReport {
-        scopes: rows(&scopes, &history.summaries, query.by.as_deref()),
+        scopes: rows(&scopes, &history, query.by.as_deref()),
         incidents: incidents.iter().map(|one| (&**one).into()).collect(),
         missing: (!missing.is_empty()).then(|| missing.join("; ")),
     }
@@ -184,7 +184,7 @@ fn is_selected(
 /// Returns a row for each scope of which something was recorded.
 fn rows(
     scopes: &BTreeMap<Scope<'_>, Coverage>,
-    summaries: &[Summary],
+    history: &PeriodSummaries,
     by: Option<&str>,
 ) -> Vec<ScopeQuality> {
     // Racks of several sites can have one name, and then share a row of availability.
@@ -195,7 +195,7 @@ fn rows(
     let rounded = |value: f64| (value * 1e6).round() / 1e6;
     let recorded = scopes
         .iter()
-        .zip(summaries)
+        .zip(&history.summaries)
         .filter(|(_, summary)| summary.observed > 0.0);
     recorded
         .map(|((scope, coverage), summary)| {
@@ -206,10 +206,12 @@ fn rows(
             let rtts = summary
                 .rtts
                 .map(|rtts| rtts.map(|nanos| rounded(f64::from(nanos) / 1e9)));
+            let series = Series::zone(scope);
             ScopeQuality {
-                scope: Series::zone(scope).name().to_owned(),
+                scope: series.name().to_owned(),
                 zone: by.and_then(value_of),
                 group: value_of("group"),
+                requests: history.with_requests.contains(&series),
                 rtt_median_seconds: rtts.map(|[_, _, median, ..]| median),
                 rtt_p95_seconds: rtts.map(|[.., p95]| p95),
                 loss: summary.loss.map(rounded),

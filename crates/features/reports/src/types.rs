@@ -53,7 +53,7 @@ pub struct NetworkReport {
     pub missing: Option<String>,
 }
 
-/// The delay and loss of all hosts of a zone or group.
+/// The delay and loss of a whole zone or group.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ScopeQuality {
     /// Its name in the history, such as `site=fra` or `group=web`.
@@ -62,6 +62,9 @@ pub struct ScopeQuality {
     pub zone: Option<String>,
     /// Its name, if that row of `groups` has exactly the same hosts.
     pub group: Option<String>,
+    /// Whether the delay and loss of this group or zone now include HTTP or TLS targets.
+    #[serde(default)]
+    pub requests: bool,
     /// The median round-trip time; `null` without a reply.
     pub rtt_median_seconds: Option<f64>,
     /// The 95th percentile of the round-trip times.

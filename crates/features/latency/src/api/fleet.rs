@@ -104,8 +104,15 @@ pub(super) async fn get_fleet(
             members = worst_at_end(&folder, &members, tier, &times, order)?;
         }
         page.ranked = members.len();
-        (page.graphs, page.damage) =
-            graphs(&folder, &members, tier, &times, order, skip..skip + GRAPHS)?;
+        (page.graphs, page.damage) = graphs(
+            &board,
+            &folder,
+            &members,
+            tier,
+            &times,
+            order,
+            skip..skip + GRAPHS,
+        )?;
         Ok(page)
     };
     Ok(answer(&read_history(&shared, read).await?))

@@ -91,6 +91,8 @@ pub(super) struct LatencyGraph {
     target: Option<String>,
     /// The labels of the zone, from coarse to fine; empty for a host.
     zone: Vec<[String; 2]>,
+    /// Whether the delay and loss of this group or zone now include HTTP or TLS targets.
+    requests: bool,
     /// The fraction of the observed time in which its hosts were down.
     down: f64,
     /// The fraction of pings that live hosts lost.
@@ -102,11 +104,12 @@ pub(super) struct LatencyGraph {
 }
 
 impl LatencyGraph {
-    fn new(member: &Member, totals: &Totals, points: Vec<Point>) -> Self {
+    fn new(board: &LatencyBoard, member: &Member, totals: &Totals, points: Vec<Point>) -> Self {
         Self {
             group: member.group.clone(),
             target: member.target.clone(),
             zone: member.zone.clone(),
+            requests: board.has_requests(&member.series),
             down: rounded(totals.down()),
             loss: rounded(totals.loss()),
             highest_median_seconds: totals.highest_median.map(seconds),
@@ -117,6 +120,7 @@ impl LatencyGraph {
 
 /// Ranks members, and returns the graphs at these places with a notice of damaged files.
 pub(super) fn graphs(
+    board: &LatencyBoard,
     folder: &Path,
     members: &[Member],
     tier: Tier,
@@ -129,7 +133,7 @@ pub(super) fn graphs(
     let ranked = rank(folder, &keys, tier, times.clone(), order, &mut damaged)?;
     for (at, totals) in ranked.into_iter().take(places.end).skip(places.start) {
         let points = read(folder, keys[at], tier, times.clone(), &mut damaged)?;
-        graphs.push(LatencyGraph::new(&members[at], &totals, points));
+        graphs.push(LatencyGraph::new(board, &members[at], &totals, points));
     }
     Ok((graphs, note_damage(damaged)))
 }
@@ -169,7 +173,7 @@ pub(super) async fn get_overview(
     };
     if let Some(folder) = board.folder.get().cloned() {
         let (members, places) = (members.candidates, skip..skip + GRAPHS);
-        let read = move |_: &Path| graphs(&folder, &members, tier, &times, order, places);
+        let read = move |_: &Path| graphs(&board, &folder, &members, tier, &times, order, places);
         (overview.graphs, overview.damage) = read_history(&shared, read).await?;
     }
     Ok(answer(&overview))

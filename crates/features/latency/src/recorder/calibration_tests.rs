@@ -2,13 +2,13 @@
 
 use std::{collections::HashMap, sync::Arc, time::UNIX_EPOCH};
 
-use heartprobe_fleet::{Class, TargetId};
+use heartprobe_fleet::{Class, Fleet, Probe, Target, TargetId};
 use heartprobe_live::{maintenance::HostList, snapshot::Live, verdicts::Verdict};
 use heartprobe_rows::recent_pings::PingResult;
 use heartprobe_time::Moment;
 use heartprobe_verdicts::{cause::Cause, verdict::State};
 use heartprobe_web::testing::labelled;
-use probe_common::index::TargetIndex;
+use probe_common::index::{ClassIndex, TargetIndex};
 
 use super::{PERIOD, sampler::Sampler};
 use crate::{Series, Summary, board::LatencyBoard};
@@ -53,10 +53,26 @@ impl Site {
         }
     }
 
+    /// Gives the first `count` hosts one class, and the rest another.
+    fn set_classes(&self, count: u32, classes: [Class; 2]) {
+        let old = self.live.fleet.load_full();
+        let targets = old.iter().map(|(host, target)| {
+            Some(Target {
+                class: ClassIndex((host.0 >= count).into()),
+                ..target.clone()
+            })
+        });
+        self.live.fleet.store(Arc::new(Fleet {
+            classes: classes.into(),
+            labels: old.labels.clone(),
+            ..Fleet::of_group("web", targets.collect())
+        }));
+    }
+
     fn play(&mut self, seconds: u64, link: Link) {
         for _ in 0..seconds * 1_000 / TICK {
             let fleet = self.live.fleet.load_full();
-            for (host, target) in fleet.iter() {
+            for (host, target) in fleet.iter().filter(|(_, own)| fleet.class_of(own).pinged) {
                 self.ping(host, fleet.class_of(target), link);
             }
             self.now += TICK;
@@ -155,4 +171,61 @@ fn hosts_in_a_window_count_only_in_their_own_graphs() {
         site.play(60, link);
         assert_eq!(site.figures(&fra()), Some([20, 200, 8]));
     }
+}
+
+#[test]
+fn web_servers_count_only_in_a_zone_without_pings() {
+    let link: Link = |host, ping| {
+        if host < 8 {
+            (ping % 4 > 0).then_some(160)
+        } else {
+            Some(20)
+        }
+    };
+    let class = |probe, pinged| Class {
+        probe,
+        pinged,
+        ..Class::default()
+    };
+    for probe in [Probe::Http, Probe::Tls] {
+        let mut site = Site::new(28);
+        let board = site.live.extensions.board::<LatencyBoard>();
+        site.set_classes(8, [class(probe, true), class(Probe::Icmp, true)]);
+        site.play(60, link);
+        assert_eq!(site.figures(&fra()), Some([20, 20, 0]));
+        assert_eq!(site.figures(&Series::group("web")), Some([20, 160, 7]));
+        assert!(!board.has_requests(&fra()) && board.has_requests(&Series::group("web")));
+
+        let dead = Verdict::new(State::Dead, &Cause::Missed(3), Moment(0));
+        site.live.published.verdicts.set(TargetIndex(0), dead);
+        site.play(60, link);
+        assert!((site.last_minute[&fra().key()].down - 1.0 / 28.0).abs() < 1e-6);
+
+        site.set_classes(8, [class(probe, true), class(Probe::Icmp, false)]);
+        site.play(60, link);
+        assert_eq!(site.figures(&fra()), Some([160, 160, 25]));
+        assert!(board.has_requests(&fra()));
+    }
+}
+
+#[test]
+fn large_fleet_notices_that_a_zone_has_lost_its_last_pinged_host() {
+    let link: Link = |host, _| Some(if host < 2 { 160 } else { 20 });
+    let mut site = Site::new(3);
+    site.sampler = Sampler::new(Arc::default(), 0);
+    site.set_classes(
+        2,
+        [Probe::Http, Probe::Tcp].map(|probe| Class {
+            probe,
+            ..Class::default()
+        }),
+    );
+    site.play(60, link);
+    assert_eq!(site.figures(&fra()), Some([20, 20, 0]));
+    let mut fleet = Fleet::clone(&site.live.fleet.load());
+    fleet.targets[2] = None;
+    assert!(fleet.changes_since(&site.live.fleet.load()).is_some());
+    site.live.fleet.store(fleet.into());
+    site.play(60, link);
+    assert_eq!(site.figures(&fra()), Some([160, 160, 0]));
 }

@@ -18,7 +18,10 @@ use heartprobe_live::{
 use heartprobe_rows::{Observed, packed_rtt::PackedRtt, recent_pings::PingResult};
 use probe_common::index::TargetIndex;
 
-use super::downtime::{self, Change, OutageClock};
+use super::{
+    downtime::{self, Change, OutageClock},
+    scopes::{Measure, pinged_zones, scopes_of},
+};
 use crate::{
     HostState, Samples, Summary,
     board::{LatencyBoard, Series},
@@ -62,19 +65,21 @@ pub(super) struct Sampler {
     /// The series of single hosts. A large fleet has few.
     host_series: BTreeMap<TargetIndex, u32>,
     series: Vec<Collected>,
-    /// The series of the group and zones that some hosts share.
-    scopes: Vec<Box<[u32]>>,
+    /// The series of the group and zones that some hosts share, each with whether the delay and
+    /// loss of these hosts count in it.
+    scopes: Vec<Box<[(u32, bool)]>>,
     /// Indexes into `scopes`, by [`zone_key`].
     scope_numbers: HashMap<u64, u32>,
     exposed: Vec<(Series, u32)>,
 }
 
-/// Returns a hash of a target's group and zones.
+/// Returns a hash of a target's group, its zones and what it measures.
 fn zone_key(fleet: &Fleet, target: &Target, topology: &[String]) -> u64 {
     let mut hasher = DefaultHasher::new();
     (
         fleet.class_of(target).group,
         fleet.zone_of(target, topology),
+        Measure::of(fleet.class_of(target)),
     )
         .hash(&mut hasher);
     hasher.finish()
@@ -169,7 +174,7 @@ impl Sampler {
             let is_excused =
                 state == HostState::Maintenance || self.last_maintenance.contains_key(&host);
             let shared = self.scopes[cursor.scopes as usize].iter();
-            let shared = shared.map(|&series| (series, !is_excused));
+            let shared = shared.map(|&(series, counts)| (series, counts && !is_excused));
             let own = self.host_series.get(&host).map(|&series| (series, true));
             for (series, is_measured) in shared.chain(own) {
                 let samples = &mut self.series[series as usize].samples;
@@ -184,7 +189,7 @@ impl Sampler {
         self.last_maintenance = snapshot.maintenance.clone();
     }
 
-    /// Gives changed hosts the series of their group and zones; `None` if one needs a new series.
+    /// Gives changed hosts the series of their group and zones; `None` if that is not enough.
     fn join_series(&mut self, hosts: &[TargetIndex]) -> Option<()> {
         let fleet = &*self.fleet;
         for (host, target) in hosts
@@ -200,7 +205,12 @@ impl Sampler {
                     .scope_numbers
                     .get(&zone_key(fleet, target, &self.topology))?;
         }
-        Some(())
+        // A zone that has lost its last pinged host falls back on its web servers.
+        let mut is_used = vec![false; self.scopes.len()];
+        for (host, _) in fleet.iter() {
+            is_used[self.cursors[host.get()].scopes as usize] = true;
+        }
+        (!is_used.contains(&false)).then_some(())
     }
 
     /// Finds the series of each host in a new fleet. Those that stay keep their samples.
@@ -219,8 +229,9 @@ impl Sampler {
                 self.series.len() as u32 - 1
             })
         };
-        let (mut exposed, mut previous, mut scopes) = (HashMap::new(), None, 0);
-        let mut outline = Outline::default();
+        // One target for each entry of `self.scopes`.
+        let mut examples = Vec::new();
+        let (mut previous, mut scopes) = (None, 0);
         self.host_series.clear();
         self.scopes.clear();
         self.scope_numbers.clear();
@@ -231,26 +242,30 @@ impl Sampler {
                 self.host_series.insert(host, series);
             }
             // Neighbours usually share their labels.
-            let traits = Some((class.group, target.labels));
+            let traits = Some((class.group, Measure::of(class), target.labels));
             if std::mem::replace(&mut previous, traits) != traits {
                 let key = zone_key(fleet, target, &self.topology);
                 scopes = *self.scope_numbers.entry(key).or_insert_with(|| {
-                    outline.add(fleet, target, &self.topology);
-                    let mut all = Series::zones(fleet, target, &self.topology);
-                    let group = Series::group(&fleet.group_of(target).name);
-                    if !all.contains(&group) {
-                        all.insert(0, group);
-                    }
-                    let series = all.into_iter().enumerate().map(|(depth, series)| {
-                        let number = number(&series);
-                        exposed.entry(number).or_insert((depth, series));
-                        number
-                    });
-                    self.scopes.push(series.collect());
-                    self.scopes.len() as u32 - 1
+                    examples.push(target);
+                    examples.len() as u32 - 1
                 });
             }
             cursor.scopes = scopes;
+        }
+        let pinged = pinged_zones(fleet, &examples, &self.topology);
+        let (mut exposed, mut outline) = (HashMap::new(), Outline::default());
+        for target in examples {
+            outline.add(fleet, target, &self.topology);
+            let all = scopes_of(fleet, target, &self.topology, &pinged).into_iter();
+            let all = all.enumerate().map(|(depth, (series, is_measured))| {
+                if is_measured && Measure::of(fleet.class_of(target)) == Measure::Requests {
+                    outline.with_requests.insert(series.clone());
+                }
+                let number = number(&series);
+                exposed.entry(number).or_insert((depth, series));
+                (number, is_measured)
+            });
+            self.scopes.push(all.collect());
         }
         self.board.outline.store(Arc::new(outline));
         let mut exposed: Vec<_> = exposed.into_iter().collect();

@@ -174,12 +174,12 @@ function content({ since, until, time_zone: timeZone, missing, objective, total,
 }
 
 /**
- * @param {{ scope: string, rtt_median_seconds: ?number, rtt_p95_seconds: ?number, loss: ?number, observed_seconds: number }} row
+ * @param {{ scope: string, requests: boolean, rtt_median_seconds: ?number, rtt_p95_seconds: ?number, loss: ?number, observed_seconds: number }} row
  * @returns {string[]}
  */
-function quality({ scope, rtt_median_seconds: median, rtt_p95_seconds: p95, loss, observed_seconds: observed }) {
+function quality({ scope, requests, rtt_median_seconds: median, rtt_p95_seconds: p95, loss, observed_seconds: observed }) {
     const delays = [median, p95].map((seconds) => (seconds === null ? '–' : recordedMillis(seconds)));
-    return [scope, ...delays, loss === null ? '–' : `${(100 * loss).toFixed(3)} %`, duration(observed)];
+    return [requests ? `${scope} (HTTP or TLS)` : scope, ...delays, loss === null ? '–' : `${(100 * loss).toFixed(3)} %`, duration(observed)];
 }
 
 /**

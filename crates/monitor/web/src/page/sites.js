@@ -180,7 +180,7 @@ function moment({ steps }, { step_seconds: seconds, until }) {
  * @param {Graph} graph
  * @returns {HTMLElement}
  */
-function overall({ steps, loss, down }) {
+function overall({ steps, loss, down, requests }) {
     const medians = steps.flatMap((step) => step.rtt_seconds?.[2] ?? []);
     const [low, high] = [Math.min, Math.max].map((end) => recordedMillis(end(...medians)));
     return element(
@@ -189,5 +189,6 @@ function overall({ steps, loss, down }) {
         steps.length > 0 ? element('span', {}, 'overall ', medians.length === 0 ? '' : low === high ? low : `${low.replace(' ms', '')} to ${high}`) : null,
         loss >= 0.001 ? element('span', { className: 'state loss' }, `loss ${lossText(loss)}`) : null,
         down > 0 ? element('span', { className: 'state down' }, `down ${lossText(down)}`) : null,
+        requests ? element('span', {}, 'HTTP or TLS') : null,
     );
 }

@@ -16,7 +16,7 @@ const GAP = 16;
 
 const ORDERS = { worst: 'worst first', changed: 'delay changed', slowest: 'slowest first' };
 
-/** @typedef {{ group: ?string, target: ?string, zone: string[][], down: number, loss: number, highest_median_seconds: ?number,
+/** @typedef {{ group: ?string, target: ?string, zone: string[][], requests: boolean, down: number, loss: number, highest_median_seconds: ?number,
  *     steps: import('./smoke-plot.js').Step[] }} Graph */
 /** @typedef {{ of: 'hosts' | 'zones', hosts: number, zones: number, ranked: number, damage: ?string, since: string, until: string,
  *     step_seconds: number, graphs: Graph[] }} Overview */
@@ -92,11 +92,12 @@ function card(graph, report, width) {
  * @param {Graph} graph
  * @returns {HTMLElement}
  */
-function figures({ down, loss, highest_median_seconds: highest, steps }) {
+function figures({ requests, down, loss, highest_median_seconds: highest, steps }) {
     const parts = [
         down > 0 && element('span', { className: 'state down' }, `down ${percent(down)}`),
         loss >= 0.001 && element('span', { className: 'state loss' }, `loss ${percent(loss)}`),
         highest !== null && element('span', {}, `median up to ${recordedMillis(highest)}`),
+        requests && element('span', {}, 'HTTP or TLS'),
         steps.length === 0 && element('span', {}, 'nothing recorded'),
     ];
     return element('span', { className: 'figures' }, ...parts.filter(Boolean));

@@ -99,7 +99,7 @@ export function smokeSection(smoke, width) {
     if (!smoke || report?.scope === null) {
         return element('div', { hidden: true });
     }
-    const title = element('h2', {}, report && !parameters.target ? `Delay and loss of ${report.scope}` : 'Delay and loss');
+    const title = element('h2', {}, report && !parameters.target ? `Delay and loss of ${report.scope}${report.requests ? ' (HTTP or TLS)' : ''}` : 'Delay and loss');
     const section = (...children) => element('section', { className: 'smoke' }, ...children, ...shardNotes(report, parameters));
     if (report?.missing && !report.availability.some((period) => period.observed_seconds > 0)) {
         return section(title, element('p', { className: 'note' }, `No graph: ${report.missing}.`));
