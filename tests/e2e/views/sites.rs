@@ -215,3 +215,48 @@ fn report_has_the_delay_and_loss_of_sites_and_their_incidents() {
     }
     assert_quiet(&browser);
 }
+
+#[test]
+fn hosts_without_a_site_are_in_the_row_of_their_group() {
+    require_root!("chromium", "chromedriver");
+    let net = Net::new();
+    let (files, _) = record_past(&[
+        ("site=office".into(), [1; 2], 0.0),
+        ("site=cloud".into(), [150; 2], 0.0),
+        ("group=shop".into(), [150; 2], 0.0),
+        ("group=net".into(), [20; 2], 0.16),
+    ]);
+    let config = "topology: [site, rack]\ngroups:
+- {name: net, probe: icmp, targets: [{address: 198.19.1.1, labels: {site: office}}, 198.19.60.1]}
+- {name: shop, probe: http, labels: {site: cloud, rack: r1}, targets: [198.19.2.1]}";
+    let daemon = Daemon::run_in(files, &net.monitor, config);
+    until_outlined(&daemon, 3);
+    for (selection, expected) in [
+        (
+            "",
+            &["group=net", "site=cloud (HTTP or TLS)", "site=office"][..],
+        ),
+        (" --label site=office", &["site=office"]),
+        (" --label site=", &["group=net"]),
+    ] {
+        let text = printed(&net.monitor, &format!("report{selection}"));
+        let rows = text.lines().skip_while(|line| !line.starts_with("network"));
+        let names = rows.filter_map(|line| Some(line.split_once("  ")?.0));
+        assert!(names.skip(1).eq(expected.iter().copied()), "{text}");
+        let is_wider = text.contains("hosts outside of the selection");
+        assert_eq!(is_wider, expected == ["group=net"], "{text}");
+    }
+    let browser = Browser::start(&net.monitor);
+    for (path, text) in [
+        (
+            "",
+            "by site.*cloud.*HTTP or TLS.*group net.*loss 16.*office",
+        ),
+        ("?label=site%3Dcloud", "of site=cloud .HTTP or TLS"),
+        ("report", "site=cloud .HTTP or TLS"),
+    ] {
+        browser.open(&format!("http://{}/{path}", Daemon::web()));
+        browser.until(&format!("/{text}/s.test(document.body.textContent)"));
+    }
+    assert_quiet(&browser);
+}

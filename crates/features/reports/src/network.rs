@@ -112,7 +112,7 @@ fn selects(query: &ReportQuery, fleet: &Fleet, target: &Target) -> bool {
 }
 
 /// Returns the sites of the selected hosts, or finer zones if the query names their label.
-/// Without zones it returns their groups.
+/// A host without that label gives a coarser zone, or else its group.
 fn selected_scopes<'a>(
     fleet: &'a Fleet,
     query: &ReportQuery,
@@ -130,19 +130,19 @@ fn selected_scopes<'a>(
         if previous.replace(traits) == Some(traits) {
             continue;
         }
-        let scope = match levels.last() {
-            None => vec![("group", &*fleet.group_of(target).name)],
-            Some(level) if fleet.label_of(target, level).is_some() => fleet.zone_of(target, levels),
-            Some(_) => continue,
-        };
-        let coverage = scopes.entry(scope).or_default();
-        coverage.has_selected |= is_selected;
-        coverage.has_others |= !is_selected;
+        let zone = fleet.zone_of(target, levels);
+        // The host is in the figures of all these, but asks only for the row of the finest.
+        for depth in 0..=zone.len() {
+            let scope = match depth {
+                0 => vec![("group", &*fleet.group_of(target).name)],
+                _ => zone[..depth].to_vec(),
+            };
+            let coverage = scopes.entry(scope).or_default();
+            coverage.has_selected |= is_selected && depth == zone.len();
+            coverage.has_others |= !is_selected;
+        }
     }
     scopes.retain(|_, coverage| coverage.has_selected);
-    if scopes.is_empty() && !topology.is_empty() {
-        return selected_scopes(fleet, query, &[]);
-    }
     scopes
 }
 

@@ -45,7 +45,7 @@ pub struct FleetReport {
 /// How well the network worked while hosts were up.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct NetworkReport {
-    /// The zones of the report's hosts, or their groups if they have no zones.
+    /// The zones of the report's hosts, and the groups of those without a zone.
     pub scopes: Vec<ScopeQuality>,
     /// The incidents of loss, delay, MTU and partitions, the oldest first.
     pub incidents: Vec<IncidentReport>,

@@ -1,4 +1,5 @@
-//! The overview of the whole fleet: its sites, or without sites its groups, or a small fleet's hosts.
+//! The overview of the whole fleet: its sites, and the groups of hosts without a site. A small
+//! fleet without any site shows its hosts.
 //!
 //! Every open front screen asks for it, so it never visits the hosts of a large fleet.
 
@@ -121,22 +122,18 @@ pub(super) async fn get_fleet(
 fn members(board: &LatencyBoard, fleet: &Fleet) -> Vec<Member> {
     let outline = board.outline.load();
     let hosts = || fleet.iter().map(|(_, target)| target);
-    if !outline.sites.is_empty() {
-        let sites = outline.sites.iter();
-        sites
-            .map(|[name, value]| Member::zone(&[(name, value)]))
-            .collect()
-    } else if fleet.len() <= MAX_HOSTS
+    if outline.sites.is_empty()
+        && fleet.len() <= MAX_HOSTS
         && hosts().all(|host| board.records_hosts(fleet.class_of(host)))
     {
         hosts()
             .map(|host| Member::host(&fleet.id_of(host)))
             .collect()
     } else {
-        outline
-            .groups
-            .iter()
-            .map(|name| Member::group(name))
+        let sites = outline.sites.iter();
+        sites
+            .map(|[name, value]| Member::zone(&[(name, value)]))
+            .chain(outline.groups.iter().map(|name| Member::group(name)))
             .collect()
     }
 }

@@ -109,7 +109,7 @@ const addressOfGraph = ({ group, target, zone }) => keepRange(addressOf(/** @typ
  * @returns {HTMLElement}
  */
 function section({ parameters, report, problem }) {
-    const first = report?.graphs[0];
+    const first = report?.graphs.find(({ zone }) => zone.length > 0) ?? report?.graphs[0];
     const kind = first ? ` by ${first.zone[0]?.[0] ?? (first.target ? 'host' : 'group')}` : '';
     const head = element('div', { className: 'smoke-head' }, element('h2', {}, `Delay and loss${kind}`), rangeChoices(parameters));
     const notes = [
@@ -147,10 +147,11 @@ function foot(report, { order: chosen = 'troubled', skip = '0' }) {
  */
 function row(graph, report) {
     const href = addressOfGraph(graph);
+    const kind = graph.group && report.graphs.some(({ zone }) => zone.length > 0) ? 'group ' : '';
     return element(
         'li',
         {},
-        element('div', { className: 'site-figures' }, element('a', { href }, nameOf(graph)), moment(graph, report), overall(graph)),
+        element('div', { className: 'site-figures' }, element('a', { href }, kind + nameOf(graph)), moment(graph, report), overall(graph)),
         element('a', { className: 'site-plot', href, ariaHidden: true, tabIndex: -1 }),
         element('div', { className: 'racks' }),
     );
