@@ -349,6 +349,9 @@ fn write_network(
     let incidents = network.incidents.iter();
     let incidents = incidents.map(|one| incident_row(one.kind.name().to_owned(), one, zone));
     write_section(f, ["kind", "began", "incident"], incidents)?;
+    if let Some(monitor) = &network.monitor {
+        writeln!(f, "delay and loss were measured from {monitor}")?;
+    }
     network
         .missing
         .iter()

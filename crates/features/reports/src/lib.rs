@@ -90,9 +90,18 @@ async fn get_report(
     let (outages, degradations): (Vec<_>, Vec<_>) = found
         .into_iter()
         .partition(|incident| costs::is_outage_in(incident, &time));
+    let cluster = shared.web.cluster.as_ref();
+    let monitor = cluster.map(|cluster| cluster.report().monitor);
     let make = move |folder: &Path| {
         let (mut report, targets) = sums::make(folder, &live, &query, &period, &outages, now)?;
-        report.network = Some(network::make(&live, &query, &time, degradations, now));
+        report.network = Some(network::make(
+            &live,
+            monitor,
+            &query,
+            &time,
+            degradations,
+            now,
+        ));
         Ok((report, targets))
     };
     let (mut report, targets) = read_history(&shared, make).await?;

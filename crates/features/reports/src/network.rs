@@ -39,13 +39,18 @@ struct Coverage {
 pub(super) fn is_degradation_in(incident: &Incident, window: &Range<u64>) -> bool {
     matches!(
         incident.headline.kind,
-        IncidentKind::Loss | IncidentKind::Mtu | IncidentKind::Slow | IncidentKind::Partition
+        IncidentKind::Loss
+            | IncidentKind::Mtu
+            | IncidentKind::Slow
+            | IncidentKind::Disputed
+            | IncidentKind::Partition
     ) && !overlap(&period(incident), window).is_empty()
 }
 
 /// Builds this part of the report. Times are in ms since the Unix epoch.
 pub(super) fn make(
     live: &Live,
+    monitor: Option<String>,
     query: &ReportQuery,
     time: &Range<u64>,
     mut incidents: Vec<Arc<Incident>>,
@@ -99,6 +104,7 @@ pub(super) fn make(
     }
     sort_by_rank(&mut incidents, |incident| period(incident).start.into());
     NetworkReport {
+        monitor,
         scopes: rows(&scopes, &history, query.by.as_deref()),
         incidents: incidents.iter().map(|one| (&**one).into()).collect(),
         missing: (!missing.is_empty()).then(|| missing.join("; ")),

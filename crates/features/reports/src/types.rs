@@ -45,9 +45,12 @@ pub struct FleetReport {
 /// How well the network worked while hosts were up.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct NetworkReport {
+    /// The monitor that measured it; `null` outside of a cluster.
+    #[serde(default)]
+    pub monitor: Option<String>,
     /// The zones of the report's hosts, and the groups of those without a zone.
     pub scopes: Vec<ScopeQuality>,
-    /// The incidents of loss, delay, MTU and partitions, the oldest first.
+    /// The incidents of loss, delay, MTU, disputed hosts and partitions, the oldest first.
     pub incidents: Vec<IncidentReport>,
     /// A notice of what these lists lack.
     pub missing: Option<String>,
