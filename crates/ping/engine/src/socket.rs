@@ -12,6 +12,8 @@ mod icmp;
 pub(super) mod log;
 mod rate;
 pub(super) mod rejected;
+#[cfg(test)]
+mod tests;
 
 use std::{
     io,
@@ -257,12 +259,18 @@ impl SocketEngine {
     ) {
         let mut rest = Vec::new();
         self.rate.add(targets.len(), clock::monotonic());
-        let is_batched = self.rate.is_high() || self.has_ebpf();
+        let has_ebpf = self.has_ebpf();
         for batch in targets.chunks(BATCH) {
             let mut waited = Duration::ZERO;
             for &target in batch {
                 let row = &rows[target];
-                if !self.stage(target, row, classes[row.class()].probe) {
+                let probe = classes[row.class()].probe;
+                // eBPF cannot renew the time in a STAMP packet, so it must not wait for others.
+                let is_batched = self.rate.is_high() || has_ebpf && probe != ProbeKind::Stamp;
+                if !is_batched && !self.staged.is_empty() {
+                    self.flush(&mut waited, departures);
+                }
+                if !self.stage(target, row, probe) {
                     rest.push(target);
                 } else if !is_batched {
                     self.flush(&mut waited, departures);
