@@ -7,6 +7,7 @@ mod exceptions;
 mod family;
 mod incidents;
 mod monitor;
+mod outages;
 pub(crate) mod parts;
 mod services;
 mod target_families;
@@ -126,9 +127,11 @@ fn write(
     let has_details = part.includes(ScrapePart::Details);
     if has_details {
         targets::write(&mut text, snapshot)?;
+        outages::write_down_times(&mut text, overview)?;
     }
     if has_alerts {
         targets_by_state(&mut text, overview)?;
+        outages::write_cut_off(&mut text, overview)?;
         rtt(&mut text, &snapshot.fleet, received)?;
     }
     if has_details {

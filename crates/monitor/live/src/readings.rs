@@ -507,6 +507,11 @@ impl<'a> TargetReading<'a> {
         self.observed().recent_pings.get(self.index).collect()
     }
 
+    /// Returns for how long it has had its verdict.
+    pub fn verdict_age(&self) -> Duration {
+        self.snapshot.age(self.verdict.since())
+    }
+
     /// Returns the jitter of its recent pings; `None` while it does not answer.
     pub fn jitter(&self) -> Option<Duration> {
         let is_current = self.class.pinged && self.answers();

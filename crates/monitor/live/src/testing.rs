@@ -258,10 +258,13 @@ pub fn text_of(exporter: &Exporter, part: ScrapePart) -> String {
     String::from_utf8(text).unwrap()
 }
 
-/// Returns the text without values that differ from scrape to scrape: the age of the last beat.
+/// Returns the text without values that differ from scrape to scrape: the ages of a beat and an outage.
 pub fn without_ages(text: &str) -> String {
-    let is_age = |line: &&str| line.starts_with("heartprobe_service_beat_age_seconds{");
-    assert_eq!(text.lines().filter(is_age).count(), 1);
+    let is_age = |line: &&str| {
+        line.starts_with("heartprobe_service_beat_age_seconds{")
+            || line.starts_with("heartprobe_target_down_seconds{")
+    };
+    assert_eq!(text.lines().filter(is_age).count(), 2);
     let others: Vec<_> = text.lines().filter(|line| !is_age(line)).collect();
     others.join("\n")
 }

@@ -234,3 +234,12 @@ pub(super) const CERTIFICATE: PerTarget = PerTarget {
     kept: Kept::All,
     value: |reading| reading.certificate_expiry().map(SampleValue::Time),
 };
+
+/// It is written only for the newest outages.
+pub(super) const DOWN_TIME: PerTarget = PerTarget {
+    name: "heartprobe_target_down_seconds",
+    kind: "gauge",
+    help: "For how long the target has been dead or cut off; only for the newest outages.",
+    kept: Kept::None,
+    value: |reading| Some(SampleValue::Number(reading.verdict_age().as_secs() as u32)),
+};

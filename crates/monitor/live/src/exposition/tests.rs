@@ -290,9 +290,14 @@ fn large_outage_has_few_series_for_each_host() {
         } else {
             State::Dead
         };
-        live.published
-            .verdicts
-            .set(index, Verdict::new(state, &Cause::Missed(3), Moment(0)));
+        live.published.verdicts.set(
+            index,
+            Verdict::new(
+                state,
+                &Cause::Missed(3),
+                Moment(u64::from(index.0 / 59_000) << 30),
+            ),
+        );
     }
     let text = text(&Exporter {
         live: live.into(),
@@ -309,10 +314,31 @@ fn large_outage_has_few_series_for_each_host() {
         series("heartprobe_abridged_targets"),
         ["heartprobe_abridged_targets 55000"]
     );
+    let newest = series("heartprobe_target_down_seconds{");
+    assert_eq!(newest.len(), 1_000);
+    assert!(newest[999].contains("h59998"), "{}", newest[999]);
     let pings = series("heartprobe_target_pings_total{");
     assert_eq!(pings.len(), exceptions::MOST_COMPLETE);
     assert!(
         pings.last().unwrap().contains(&format!("\"h{}\"", slow.0)),
         "it answers"
     );
+}
+
+#[test]
+fn held_host_is_cut_off_but_host_of_a_blind_monitor_is_not() {
+    for (cause, is_down) in [
+        (Cause::MassFailure(Arc::default()), true),
+        (Cause::PingsUnsent, false),
+    ] {
+        let sample = sample();
+        let unknown = Verdict::new(State::Unknown, &cause, Moment(0));
+        sample.live.published.verdicts.set(TargetIndex(0), unknown);
+        for series in [
+            r#"heartprobe_cut_off_targets{group="web"} 1"#,
+            r#"heartprobe_target_down_seconds{group="web""#,
+        ] {
+            assert_eq!(text(&sample).contains(series), is_down, "{series}");
+        }
+    }
 }
