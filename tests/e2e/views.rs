@@ -9,6 +9,7 @@ mod events;
 mod graphs;
 mod latency;
 mod long_ranges;
+mod outage_panels;
 mod page;
 mod prometheus;
 mod reports;

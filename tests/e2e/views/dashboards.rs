@@ -117,9 +117,10 @@ fn queries_of_dashboards(names: &[&str]) -> Vec<Query> {
                         .collect(),
                     // The first needs a synchronised clock, and the others need a cluster.
                     may_be_empty: title == "One-way delays"
-                        || target["expr"]
-                            .as_str()
-                            .is_some_and(|expression| expression.contains("heartprobe_cluster_")),
+                        || *name == "monitor"
+                            && target["expr"].as_str().is_some_and(|expression| {
+                                expression.contains("heartprobe_cluster_")
+                            }),
                 });
             }
         }

@@ -4,7 +4,7 @@ use super::{
     figures::{WHOLE_RANGE, worst},
     model::Dashboard,
     panel::{Panel, alarm, graph, heatmap, incidents, lines, ranking, stat, states, table},
-    query::{count_per_step, peak, per_cluster_by_instance, total, total_by_state},
+    query::{count_per_step, peak, per_cluster_by_instance, total, total_by_state, worst_state},
 };
 
 /// Returns the dashboard.
@@ -26,7 +26,14 @@ fn now() -> [Panel; 6] {
             .unit("percentunit")
             .thresholds("red", &[(0.95, "orange"), (0.99, "green")])
             .query("", &format!("{} / {}", count("up|overloaded"), count(".+"))),
-        alarm("Dead", "Hosts that do not answer.").query("", &count("dead")),
+        alarm(
+            "Dead",
+            "Hosts that do not answer, also those behind a dead parent.",
+        )
+        .query(
+            "",
+            &total(r#"heartprobe_targets{state="dead"} or heartprobe_cut_off_targets"#),
+        ),
         alarm(
             "Zombies",
             "Hosts that answer while a service of theirs is dead.",
@@ -37,13 +44,19 @@ fn now() -> [Panel; 6] {
             "Hosts that miss pings, answer late or report too much load.",
         )
         .query("", &count("critical|overloaded")),
-        alarm("Unknown", "Hosts that the monitor itself cannot judge.")
-            .query("", &count("unknown")),
+        alarm("Unknown", "Hosts that the monitor itself cannot judge.").query(
+            "",
+            &total(r#"heartprobe_targets{state="unknown"} or -heartprobe_cut_off_targets"#),
+        ),
     ]
 }
 
 fn hosts() -> [Panel; 4] {
-    let silent = "bottomk(100, max by (group, target) (heartprobe_target_missed > 1))";
+    let down = "max by (group, target) (heartprobe_target_down_seconds)";
+    let missed = "max by (group, target) (heartprobe_target_missed > 1)";
+    // Hosts that are not dead yet, and those of monitors up to 0.7.0, fill the remaining rows.
+    let listed = format!("bottomk(100, {down} or 1e9 + {missed})");
+    let column = |figure: &str| format!("{figure} and {listed}");
     [
         states("Hosts that are not up", "The highest number of hosts in each state except up.").query(
             "{{state}}",
@@ -53,22 +66,24 @@ fn hosts() -> [Panel; 4] {
             "{{state}}",
             &total_by_state(&count_per_step("heartprobe_state_changes_total")),
         ),
-        ranking("Worst groups", "The share of hosts that are dead or zombies. Click one to see its hosts.")
+        ranking("Worst groups", "The share of hosts that are dead, behind a dead parent, or zombies. Click one to see its hosts.")
             .unit("percentunit")
             .thresholds("green", &[(0.01, "orange"), (0.25, "red")])
             .leads_to("group", &["group"])
             .newest(
                 "{{group}}",
                 r#"topk(10, max by (group) (
-                    sum without (state) (heartprobe_targets{state=~"dead|zombie"}) / sum without (state) (heartprobe_targets)
+                    sum without (state) (heartprobe_targets{state=~"dead|zombie"} or heartprobe_cut_off_targets)
+                    / sum without (state) (heartprobe_targets)
                 ))"#,
             ),
         table("Newest outages", "The last hundred hosts that stopped answering, newest first. Click one to see its page.")
             .size(16, 8)
             .leads_to("target", &["group", "target"])
-            .sorted_by("Pings missed")
-            .column("Pings missed", "short", silent)
-            .column("State", "state", &format!("max by (group, target) (heartprobe_target_state) and {silent}")),
+            .sorted_by("Down for")
+            .column("Pings missed", "short", &column("max by (group, target) (heartprobe_target_missed)"))
+            .column("State", "state", &column(&worst_state("group, target", "heartprobe_target_state")))
+            .column("Down for", "dtdurations", &column(down)),
     ]
 }
 

@@ -4,7 +4,7 @@ use super::{
     figures::{Hosts, WHOLE_RANGE, of_answering, worst},
     model::Dashboard,
     panel::{Panel, alarm, graph, heatmap, incidents, ranking, stat, states, table},
-    query::{count_per_step, peak, total, total_by_state},
+    query::{count_per_step, peak, total, total_by_state, worst_state},
     zone::smoke,
 };
 
@@ -72,13 +72,18 @@ fn now() -> [Panel; 6] {
             r#"heartprobe_targets{{group="$group", state=~"{states}"}}"#
         ))
     };
+    let dead = r#"heartprobe_targets{group="$group", state="dead"} or heartprobe_cut_off_targets{group="$group"}"#;
     [
         stat("Hosts", "All hosts of the group.").query("", &count(".+")),
         stat("Answering", "The share of hosts that are up or overloaded.")
             .unit("percentunit")
             .thresholds("red", &[(0.95, "orange"), (0.99, "green")])
             .query("", &format!("{} / {}", count("up|overloaded"), count(".+"))),
-        alarm("Dead", "Hosts that do not answer.").query("", &count("dead")),
+        alarm(
+            "Dead",
+            "Hosts that do not answer, also those behind a dead parent.",
+        )
+        .query("", &total(dead)),
         alarm("Services dead", "Services that stopped sending beats.").query(
             "",
             &total(r#"heartprobe_services{group="$group", state="dead"}"#),
@@ -99,31 +104,60 @@ fn now() -> [Panel; 6] {
 }
 
 fn members() -> [Panel; 5] {
+    let not_up = |labels, series| format!("topk(100, {} > 1)", worst_state(labels, series));
     [
-        states("Hosts that are not up", "The highest number of hosts in each state except up.")
-            .size(8, 8)
-            .query("{{state}}", &total_by_state(&peak(r#"heartprobe_targets{group="$group", state!="up"}"#))),
-        states("Services that are not up", "The highest number of services in each state except up.")
-            .size(8, 8)
-            .query("{{state}}", &total_by_state(&peak(r#"heartprobe_services{group="$group", state!="up"}"#))),
-        states("Changes", "Number of hosts that changed to each state.").size(8, 8).query(
+        states(
+            "Hosts that are not up",
+            "The highest number of hosts in each state except up.",
+        )
+        .size(8, 8)
+        .query(
             "{{state}}",
-            &total_by_state(&count_per_step(r#"heartprobe_state_changes_total{group="$group"}"#)),
+            &total_by_state(&peak(r#"heartprobe_targets{group="$group", state!="up"}"#)),
         ),
-        table("Hosts that are not up", "At most a hundred. Click one to see its host.")
-            .leads_to("target", &["group", "target"])
-            .column(
-                "State",
-                "state",
-                r#"topk(100, max by (group, target) (heartprobe_target_state{group="$group"} > 1))"#,
+        states(
+            "Services that are not up",
+            "The highest number of services in each state except up.",
+        )
+        .size(8, 8)
+        .query(
+            "{{state}}",
+            &total_by_state(&peak(r#"heartprobe_services{group="$group", state!="up"}"#)),
+        ),
+        states("Changes", "Number of hosts that changed to each state.")
+            .size(8, 8)
+            .query(
+                "{{state}}",
+                &total_by_state(&count_per_step(
+                    r#"heartprobe_state_changes_total{group="$group"}"#,
+                )),
             ),
-        table("Services that are not up", "At most a hundred. Click one to see its host.")
-            .leads_to("target", &["group", "target"])
-            .column(
-                "State",
-                "state",
-                r#"topk(100, max by (group, target, service) (heartprobe_service_state{group="$group"} > 1))"#,
+        table(
+            "Hosts that are not up",
+            "At most a hundred. Click one to see its host.",
+        )
+        .leads_to("target", &["group", "target"])
+        .column(
+            "State",
+            "state",
+            &not_up(
+                "group, target",
+                r#"heartprobe_target_state{group="$group"}"#,
             ),
+        ),
+        table(
+            "Services that are not up",
+            "At most a hundred. Click one to see its host.",
+        )
+        .leads_to("target", &["group", "target"])
+        .column(
+            "State",
+            "state",
+            &not_up(
+                "group, target, service",
+                r#"heartprobe_service_state{group="$group"}"#,
+            ),
+        ),
     ]
 }
 

@@ -22,19 +22,33 @@ pub fn per_cluster_by_instance(labels: &str, series: &str) -> String {
 
 /// Monitors up to 0.3.0 have no identity, and count as one cluster. `topk` keeps the join valid
 /// while a former identity is not yet stale.
+///
+/// A monitor without quorum calls dead hosts unknown, so it counts only if no other has a quorum.
 fn join_identity(labels: &str, series: &str, matching: &str, per_monitor: &str) -> String {
+    let all = format!("topk {per_monitor} (1, heartprobe_monitor_info)");
+    let trusted = format!(
+        "({all} unless ignoring (cluster_identity) heartprobe_cluster_quorum == 0 \
+         or on (cluster_identity) {all})"
+    );
     format!(
         "max by (cluster_identity, {labels}) ({series} * {matching} group_left (cluster_identity) \
-         topk {per_monitor} (1, heartprobe_monitor_info) or on ({labels}) {series})"
+         {trusted} or on ({labels}) {series})"
     )
 }
 
-/// Adds up a metric with the labels `group` and `state` over all clusters.
+/// Adds up a metric with the labels `group` and `state` over all clusters. Each monitor's states
+/// are added first, or a host on which two scrapes differ would count twice.
 pub fn total(series: &str) -> String {
-    format!("sum({})", per_cluster("group, state", series))
+    let per_group = format!("sum without (state) ({series})");
+    format!("sum({})", per_cluster("group", &per_group))
 }
 
-/// Adds it up for each state.
+/// Returns the worst state that any monitor reports, but `unknown` (6) only if none has a verdict.
+pub fn worst_state(labels: &str, series: &str) -> String {
+    format!("(max by ({labels}) ({series} != 6) or max by ({labels}) ({series}))")
+}
+
+/// Adds up a metric like [`total`], for each state.
 pub fn total_by_state(series: &str) -> String {
     format!("sum by (state) ({})", per_cluster("group, state", series))
 }
