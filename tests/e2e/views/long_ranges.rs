@@ -26,10 +26,14 @@ fn of_host(name: &str, host: u32, values: &str) -> Value {
 
 /// Returns the first query of a panel, for the group `web` and its host 0.
 fn query(dashboard: &str, title: &str, step: &str) -> String {
+    nth_query(dashboard, title, 0, step)
+}
+
+fn nth_query(dashboard: &str, title: &str, position: usize, step: &str) -> String {
     let file = grafana::file(&format!("dashboards/heartprobe/{dashboard}.json"));
     let panel =
         list(&file["panels"]).find(|panel| panel["title"] == title && panel["type"] != "row");
-    grafana::expression(&panel.expect(title)["targets"][0], step)
+    grafana::expression(&panel.expect(title)["targets"][position], step)
         .replace("$group", "web")
         .replace("$scope", "group=web")
         .replace("$target", "0")
@@ -223,4 +227,29 @@ fn incident_table_quotes_the_current_sentence() {
         (row("group=db: older monitor"), 3.0),
     ];
     assert_sums(&input, &cases);
+}
+
+#[test]
+fn reroute_shows_beside_a_farther_monitor() {
+    require_programs!("promtool");
+    let of_monitor = |(monitor, values)| {
+        [
+            r#"scope_rtt_seconds{scope="group=web", percentile="50""#,
+            r#"target_rtt_seconds{group="web", target="0""#,
+        ]
+        .map(|start| json!({"series": format!(r#"heartprobe_{start}, job="j", instance="{monitor}"}}"#), "values": values}))
+    };
+    let input = [("fra", "0.015x60 0.045x65"), ("nyc", "0.075x125")].map(of_monitor);
+    let cases = [
+        query("fleet", "Delay by site and group", "10m"),
+        query("group", "Delay by host", "10m"),
+        nth_query("zone", "Delay", 2, "10m"),
+    ]
+    .map(|lines| {
+        (
+            format!("max_over_time(({lines})[2h:10m]) - min_over_time(({lines})[2h:10m])"),
+            0.03,
+        )
+    });
+    assert_sums(input.as_flattened(), &cases);
 }

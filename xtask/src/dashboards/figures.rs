@@ -3,7 +3,7 @@
 //! Percentiles never come from buckets, which would show every time from 20 to 50 ms as 35 ms. Loss
 //! comes from scheduled pings alone, because a silent host also gets retries.
 
-/// How many lines a graph of hosts or zones has at most.
+/// How many hosts or zones a graph has at most.
 const MAX_LINES: u32 = 20;
 
 /// The series of some hosts during a window of time.
@@ -82,9 +82,11 @@ impl Hosts {
 pub const WHOLE_RANGE: &str = "[$__range] @ end()";
 
 /// Returns the lines that rank highest over the [`WHOLE_RANGE`]. A plain `topk` would choose again
-/// at each step. Of several monitors, the worst one counts.
+/// at each step. Each monitor has its own line, or the farthest would hide a change of the others.
 pub fn worst(labels: &str, lines: &str, rank: &str) -> String {
-    format!("max by ({labels}) ({lines}) and topk({MAX_LINES}, max by ({labels}) ({rank}))")
+    format!(
+        "max by ({labels}, instance) ({lines}) and on ({labels}) topk({MAX_LINES}, max by ({labels}) ({rank}))"
+    )
 }
 
 /// Returns a current gauge of the hosts that answer.

@@ -105,7 +105,8 @@ fn worst_scopes(figure: fn(&str, &str) -> String) -> String {
 }
 
 fn network() -> [Panel; 3] {
-    const SHOWN: &str = "Shows the worst 20 of the time range, a minute or two late. \
+    const SHOWN: &str = "Shows the worst 20 of the time range from each monitor, a minute or two late. \
+        HTTP and TLS targets count in their group, and in a site that has nothing else. \
         The filter takes group or a label of the topology.";
     let delay = worst_scopes(|matchers, window| {
         format!(
@@ -123,14 +124,14 @@ fn network() -> [Panel; 3] {
         )
         .of_history()
         .leads_to("zone", &["scope"])
-        .query("{{scope}}", &delay),
+        .query("{{scope}} ({{instance}})", &delay),
         graph(
             "Loss of live hosts by site and group",
             &format!("The fraction of pings that live hosts lost. {SHOWN}"),
             "percentunit",
         )
         .leads_to("zone", &["scope"])
-        .query("{{scope}}", &loss),
+        .query("{{scope}} ({{instance}})", &loss),
         heatmap("Round-trip times", "Number of pongs by round-trip time.")
             .size(24, 6)
             .buckets("heartprobe_rtt_seconds_bucket"),

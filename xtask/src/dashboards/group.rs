@@ -31,7 +31,7 @@ fn delay() -> Panel {
     let rank = HOSTS.during(WHOLE_RANGE).mean("rtt_seconds");
     graph("Delay by host", "The median round-trip time of the 20 slowest hosts of the time range. Healthy hosts need metrics.detail: all.", "s")
         .leads_to("target", &["group", "target"])
-        .query("{{target}}", &worst("group, target", &HOSTS.rtt(0.5), &rank))
+        .query("{{target}} ({{instance}})", &worst("group, target", &HOSTS.rtt(0.5), &rank))
 }
 
 fn loss() -> Panel {
@@ -40,7 +40,7 @@ fn loss() -> Panel {
     let loss = HOSTS.during("[$__rate_interval]").loss();
     graph("Loss by host", "The fraction of scheduled pings that were missed in 4 minutes or more, for the worst 20 hosts of the time range. Hosts that never answered rank last.", "percentunit")
         .leads_to("target", &["group", "target"])
-        .query("{{target}}", &worst("group, target", &loss, &rank))
+        .query("{{target}} ({{instance}})", &worst("group, target", &loss, &rank))
 }
 
 fn host_table() -> Panel {
@@ -52,7 +52,7 @@ fn host_table() -> Panel {
         .map(|figure| format!("topk(300, {figure})"))
         .join(" or ");
     let column = |figure: &str| format!("{figure} and ({listed})");
-    table("Hosts in the last 5 minutes", "The worst 300 hosts by median, by jitter and by loss. Jitter covers the last 90 pings. Click a heading to sort.")
+    table("Hosts in the last 5 minutes", "The worst 300 hosts by median, by jitter and by loss. Jitter covers the last 90 pings. Of several monitors, the worst counts. Click a heading to sort.")
         .size(24, 9)
         .leads_to("target", &["group", "target"])
         .worst_first("Loss")
@@ -90,13 +90,13 @@ fn now() -> [Panel; 6] {
         ),
         stat(
             "Median round-trip time",
-            "Half of the replies of the last full minute were faster.",
+            "Half of the replies of the last full minute were faster, at the slowest monitor.",
         )
         .of_history()
         .query("", &percentile(50)),
         stat(
             "95 % round-trip time",
-            "95 % of the replies of the last full minute were faster.",
+            "95 % of the replies of the last full minute were faster, at the slowest monitor.",
         )
         .of_history()
         .query("", &percentile(95)),

@@ -258,20 +258,19 @@ impl Panel {
             .default("color", json!({"mode": "thresholds"}))
     }
 
-    /// Draws all series in one colour, and each of these pairs as the area between them.
+    /// Draws each of these pairs of series as the area between them, in one colour.
     pub fn bands(self, colour: &str, pairs: &[[&str; 2]]) -> Self {
-        let mut panel = self
-            .coloured(colour)
-            .custom("fillOpacity", 0)
-            .custom("lineWidth", 2);
+        let mut panel = self.custom("fillOpacity", 0).custom("lineWidth", 2);
         let band = |[upper, lower]: &[&str; 2]| {
             let thin = ("custom.lineWidth", json!(0));
+            let colour = ("color", json!({"mode": "fixed", "fixedColor": colour}));
             let fill = [
+                colour.clone(),
                 ("custom.fillBelowTo", json!(lower)),
                 ("custom.fillOpacity", json!(20)),
                 thin.clone(),
             ];
-            [by_name(upper, &fill), by_name(lower, &[thin])]
+            [by_name(upper, &fill), by_name(lower, &[colour, thin])]
         };
         panel.json["fieldConfig"]["overrides"] = pairs.iter().flat_map(band).collect();
         panel

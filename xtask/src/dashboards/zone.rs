@@ -16,26 +16,30 @@ pub fn dashboard() -> Dashboard {
     .row("Delay and loss", smoke("$scope"))
 }
 
-/// Returns the smoke graph of a scope. Of several monitors, the worst one counts.
+/// Returns the smoke graph of a scope. Grafana finds a band by its name, so only the median and
+/// the loss can have a line for each monitor.
 pub fn smoke(scope: &str) -> [Panel; 2] {
     // A step can have many minutes. The outer band takes their extremes, so that a short peak shows.
     let percentile = |percent: u8, of_minutes: f64| {
         let minutes =
             format!(r#"heartprobe_scope_rtt_seconds{{scope="{scope}", percentile="{percent}"}}"#);
-        format!("max(quantile_over_time({of_minutes}, {minutes}[$__interval]))")
+        let by = if percent == 50 { " by (instance) " } else { "" };
+        format!("max{by}(quantile_over_time({of_minutes}, {minutes}[$__interval]))")
     };
     let loss = format!(
-        r#"max(avg_over_time(heartprobe_scope_loss_ratio{{scope="{scope}"}}[$__interval]))"#
+        r#"max by (instance) (avg_over_time(heartprobe_scope_loss_ratio{{scope="{scope}"}}[$__interval]))"#
     );
     let about = "The median round-trip time, within the range of half of the replies, and of 90 %. \
-                 If a point covers several minutes, the outer band is that of the extreme ones.";
+                 If a point covers several minutes, the outer band is that of the extreme ones. \
+                 The bands are those of the slowest chosen instance. \
+                 HTTP and TLS targets count in their group, and in a zone that has nothing else.";
     [
         graph("Delay", about, "s")
             .size(24, 10)
             .of_history()
             .query("95 %", &percentile(95, 1.0))
             .query("75 %", &percentile(75, 0.5))
-            .query("median", &percentile(50, 0.5))
+            .query("median ({{instance}})", &percentile(50, 0.5))
             .query("25 %", &percentile(25, 0.5))
             .query("5 %", &percentile(5, 0.0))
             .bands("blue", &[["95 %", "5 %"], ["75 %", "25 %"]]),
@@ -45,7 +49,6 @@ pub fn smoke(scope: &str) -> [Panel; 2] {
             "percentunit",
         )
         .size(24, 5)
-        .bars("orange")
-        .query("lost", &loss),
+        .query("lost ({{instance}})", &loss),
     ]
 }
