@@ -253,3 +253,37 @@ fn reroute_shows_beside_a_farther_monitor() {
     });
     assert_sums(input.as_flattened(), &cases);
 }
+
+#[test]
+fn zooming_into_an_outage_keeps_the_dead_host() {
+    require_programs!("promtool");
+    let in_last_hour = |title| query("group", title, "10m").replace("6h", "1h");
+    let (died, never_answered) = ("0x34 0+100x90", "0+100x125");
+    // The missed pings of 30 live hosts in a minute, the dead hosts, and the sum of all lines.
+    for (missed, dead, outage, sum) in [
+        (0, 1, died, 1.0),
+        (0, 1, never_answered, 1.0),
+        (1, 1, died, 1.19),
+        (1, 30, died, 10.1),
+    ] {
+        let live = format!("0+{missed}x125");
+        let input = (10..40 + dead).flat_map(|host| {
+            let [missed, rtt, state] = if host < 40 {
+                [&live, "1x125", "1x125"]
+            } else {
+                [outage, "2x125", "4x125"]
+            };
+            [
+                of_host("scheduled_pings_total", host, "0+100x125"),
+                of_host("scheduled_pings_missed_total", host, missed),
+                of_host("rtt_seconds", host, rtt),
+                of_host("state", host, state),
+            ]
+        });
+        let cases = [
+            (in_last_hour("Loss by host"), sum),
+            (in_last_hour("Delay by host"), 20.0),
+        ];
+        assert_sums(&input.collect::<Vec<_>>(), &cases);
+    }
+}

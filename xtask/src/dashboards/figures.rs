@@ -40,13 +40,8 @@ impl Hosts {
     /// gauges keep the values of an older reply. A zombie (5) still answers.
     fn if_answering(self, expression: &str) -> String {
         let (missed, matchers) = (self.samples("missed"), self.matchers);
-        let state = if self.window == WHOLE_RANGE {
-            // A host that has returned must keep its rank.
-            format!("min_over_time({})", self.samples("state"))
-        } else {
-            let length = self.window.trim_matches(['[', ']']);
-            format!("heartprobe_target_state{{{matchers}}} offset {length}")
-        };
+        let length = self.window.trim_matches(['[', ']']);
+        let state = format!("heartprobe_target_state{{{matchers}}} offset {length}");
         format!("({expression} unless min_over_time({missed}) > 0 unless {state} >= 4 != 5)")
     }
 
@@ -66,6 +61,37 @@ impl Hosts {
     /// Returns the fraction of scheduled pings that were missed.
     pub fn loss(self) -> String {
         self.fraction("scheduled_pings_missed_total", "scheduled_pings_total")
+    }
+
+    /// Returns the hosts without a reply in the [`WHOLE_RANGE`], each with its number of earlier
+    /// replies. It reads only the ends of the range, so its cost does not grow with the length.
+    fn silent(self) -> String {
+        let [before, after] = [" @ end() offset $__range", " @ end()"].map(|moment| {
+            let [all, missed] = ["scheduled_pings_total", "scheduled_pings_missed_total"]
+                .map(|metric| self.during(moment).samples(metric));
+            format!("({all} - {missed})")
+        });
+        format!("({after} == {before} or {after} == 0)")
+    }
+
+    /// Ranks hosts by their delay in the [`WHOLE_RANGE`].
+    pub fn delay_rank(self) -> String {
+        let rtts = self.during(WHOLE_RANGE).samples("rtt_seconds");
+        format!("avg_over_time({rtts}) unless {}", self.silent())
+    }
+
+    /// Ranks hosts by their missed pings in the [`WHOLE_RANGE`]. Empty addresses and old outages
+    /// would take all places. So of the silent hosts, only those that answered longest come first,
+    /// and the rest come just before the hosts without loss.
+    pub fn loss_rank(self) -> String {
+        let missed = self
+            .during(WHOLE_RANGE)
+            .samples("scheduled_pings_missed_total");
+        let (silent, places) = (self.silent(), MAX_LINES / 2);
+        format!(
+            "1e9 + topk({places}, max by (group, target) ({silent} > 0)) \
+             or 1e-9 + 0 * {silent} or rate({missed})"
+        )
     }
 
     /// Returns the growth of one counter as a fraction of another's.

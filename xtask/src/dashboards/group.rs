@@ -1,7 +1,7 @@
 //! One group: delay and loss of its hosts, and its hosts and services by state.
 
 use super::{
-    figures::{Hosts, WHOLE_RANGE, of_answering, worst},
+    figures::{Hosts, of_answering, worst},
     model::Dashboard,
     panel::{Panel, alarm, graph, heatmap, incidents, ranking, stat, states, table},
     query::{count_per_step, peak, total, total_by_state, worst_state},
@@ -17,6 +17,8 @@ pub fn dashboard() -> Dashboard {
         "Heartprobe: group",
         "The hosts of one group, and the worst of them.",
     )
+    // The graphs of hosts read the whole time range of every host.
+    .refresh("5m")
     .variable("group", "Group", "heartprobe_targets")
     .row("Delay and loss by host", [delay(), loss(), host_table()])
     // An incident of several groups has no label `group`.
@@ -28,17 +30,16 @@ pub fn dashboard() -> Dashboard {
 }
 
 fn delay() -> Panel {
-    let rank = HOSTS.during(WHOLE_RANGE).mean("rtt_seconds");
+    let rank = HOSTS.delay_rank();
     graph("Delay by host", "The median round-trip time of the 20 slowest hosts of the time range. Healthy hosts need metrics.detail: all.", "s")
         .leads_to("target", &["group", "target"])
         .query("{{target}} ({{instance}})", &worst("group, target", &HOSTS.rtt(0.5), &rank))
 }
 
 fn loss() -> Panel {
-    // Empty addresses would otherwise take all places.
-    let rank = format!("{} % 1", HOSTS.during(WHOLE_RANGE).loss());
+    let rank = HOSTS.loss_rank();
     let loss = HOSTS.during("[$__rate_interval]").loss();
-    graph("Loss by host", "The fraction of scheduled pings that were missed in 4 minutes or more, for the worst 20 hosts of the time range. Hosts that never answered rank last.", "percentunit")
+    graph("Loss by host", "The fraction of scheduled pings that were missed in 4 minutes or more, for the 20 hosts that missed the most in the time range. Hosts that never answered rank after all others with loss.", "percentunit")
         .leads_to("target", &["group", "target"])
         .query("{{target}} ({{instance}})", &worst("group, target", &loss, &rank))
 }

@@ -15,6 +15,7 @@ pub struct Dashboard {
     name: &'static str,
     title: &'static str,
     description: &'static str,
+    refresh: &'static str,
     variables: Vec<Value>,
     panels: Vec<Value>,
     /// Below all panels so far.
@@ -42,6 +43,7 @@ impl Dashboard {
             name,
             title,
             description,
+            refresh: "30s",
             variables: vec![
                 datasource,
                 labelled("job", "Job", job),
@@ -57,6 +59,12 @@ impl Dashboard {
     /// Returns the name of its file.
     pub const fn name(&self) -> &'static str {
         self.name
+    }
+
+    /// Sets how often Grafana repeats the queries.
+    pub const fn refresh(mut self, interval: &'static str) -> Self {
+        self.refresh = interval;
+        self
     }
 
     /// Lets the reader choose one value of a label of this selector.
@@ -100,7 +108,7 @@ impl Dashboard {
             "editable": false,
             "graphTooltip": 1,
             "time": {"from": "now-6h", "to": "now"},
-            "refresh": "30s",
+            "refresh": self.refresh,
             "timezone": "",
             "links": [{
                 "type": "dashboards", "title": "Heartprobe", "tags": ["heartprobe"], "asDropdown": false, "icon": "external link",
