@@ -112,8 +112,8 @@ fn queries_of_dashboards(names: &[&str]) -> Vec<Query> {
                         .replace("$scope", "group=web")
                         .replace("$target", SHOWN),
                     labels: between(legend, "{{", "}}")
-                        .chain(between(&links.replace(":raw", ""), "fields.", "}"))
-                        .chain(between(&links, "labels.", "}"))
+                        .chain(between(&links, "fields.", ":"))
+                        .chain(between(&links, "labels.", ":"))
                         .collect(),
                     // The first needs a synchronised clock, and the others need a cluster.
                     may_be_empty: title == "One-way delays"

@@ -3,7 +3,7 @@
 use super::{
     figures::{WHOLE_RANGE, worst},
     model::Dashboard,
-    panel::{Panel, alarm, graph, heatmap, incidents, lines, ranking, stat, states, table},
+    panel::{COUNT, Panel, alarm, graph, heatmap, incidents, lines, ranking, stat, states, table},
     query::{count_per_step, peak, per_cluster_by_instance, total, total_by_state, worst_state},
 };
 
@@ -81,7 +81,7 @@ fn hosts() -> [Panel; 4] {
             .size(16, 8)
             .leads_to("target", &["group", "target"])
             .sorted_by("Down for")
-            .column("Pings missed", "short", &column("max by (group, target) (heartprobe_target_missed)"))
+            .column("Pings missed", COUNT, &column("max by (group, target) (heartprobe_target_missed)"))
             .column("State", "state", &column(&worst_state("group, target", "heartprobe_target_state")))
             .column("Down for", "dtdurations", &column(down)),
     ]
@@ -158,7 +158,7 @@ fn jobs() -> [Panel; 2] {
         )
         .column(
             "Hosts",
-            "short",
+            COUNT,
             &format!("sum by (job_name, state) ({faulty} > 0)"),
         ),
     ]

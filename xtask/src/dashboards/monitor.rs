@@ -2,7 +2,7 @@
 
 use super::{
     model::Dashboard,
-    panel::{Panel, alarm, heatmap, lines, stat, table, timeline},
+    panel::{COUNT, Panel, alarm, heatmap, lines, stat, table, timeline},
     query::peak,
 };
 
@@ -53,7 +53,7 @@ fn now() -> [Panel; 6] {
         .size(8, 4)
         .column(
             "Interfaces",
-            "short",
+            COUNT,
             "count by (instance, interface, transmit, receive) (heartprobe_engine_info)",
         ),
         timeline(
@@ -125,7 +125,7 @@ fn cluster() -> [Panel; 4] {
         .query("", r#"min(heartprobe_cluster_members{state="live"})"#),
         table("Leader", "The monitor that acts on behalf of all.")
             .size(8, 4)
-            .column("Leaders", "short", "heartprobe_cluster_leader == 1"),
+            .column("Leaders", COUNT, "heartprobe_cluster_leader == 1"),
         lines("Shares", "Hosts that each monitor probes.")
             .query("{{instance}}", "heartprobe_cluster_share_targets"),
         lines("Votes", "Opinions sent to other monitors.")
@@ -142,7 +142,7 @@ fn versions() -> Panel {
         .size(24, 4)
         .column(
             "Monitors",
-            "short",
+            COUNT,
             "count by (instance, version, ebpf) (heartprobe_build_info)",
         )
 }

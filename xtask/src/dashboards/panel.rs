@@ -4,6 +4,9 @@ use serde_json::{Value, json};
 
 use super::query::{count_per_step, datasource, of_monitors};
 
+/// The unit of plain numbers. `short` would show 2,025 hosts as "2.03 K".
+pub const COUNT: &str = "locale";
+
 /// The states of hosts and services: number, name and colour.
 const STATES: [(u8, &str, &str); 7] = [
     (0, "pending", "blue"),
@@ -119,7 +122,7 @@ pub fn timeline(title: &str, description: &str) -> Panel {
 pub fn table(title: &str, description: &str) -> Panel {
     let options = json!({"showHeader": true, "cellHeight": "sm", "frameIndex": 0});
     let mut panel = Panel::new("table", title, description, &options);
-    // The panel's unit would show the rack 1201 as "1.20 K".
+    // The panel's unit would show the rack 1201 as "1,201".
     panel.json["fieldConfig"]["overrides"] = json!([
         {"matcher": {"id": "byType", "options": "string"}, "properties": [{"id": "unit", "value": "string"}]},
     ]);
@@ -173,7 +176,7 @@ pub fn incidents(selector: &str) -> Panel {
         .size(24, 6)
         .default("noValue", "-")
         .default("links", json!([{"title": "Show this incident", "url": "${__data.fields.url:raw}", "targetBlank": true}]))
-        .column("Affected", "short", &query);
+        .column("Affected", COUNT, &query);
     let organize = &mut panel.json["transformations"][1]["options"];
     organize["indexByName"] =
         json!({"severity": 0, "text": 1, "kind": 2, "Value": 3, "since": 4, "url": 5});
@@ -216,7 +219,7 @@ impl Panel {
     fn new(kind: &str, title: &str, description: &str, options: &Value) -> Self {
         let green = json!({"color": "green", "value": null});
         let defaults = json!({
-            "unit": "short", "color": {"mode": "palette-classic"}, "mappings": [], "custom": {},
+            "unit": COUNT, "color": {"mode": "palette-classic"}, "mappings": [], "custom": {},
             "thresholds": {"mode": "absolute", "steps": [green]},
         });
         Self {
@@ -320,10 +323,11 @@ impl Panel {
         };
         let variables: Vec<_> = labels
             .iter()
-            .map(|label| format!("var-{label}=${{{place}.{label}}}"))
+            .map(|label| format!("var-{label}=${{{place}.{label}:percentencode}}"))
             .collect();
         let url = format!(
-            "/d/heartprobe-{dashboard}?${{__url_time_range}}&{}",
+            "/d/heartprobe-{dashboard}?${{__url_time_range}}&${{datasource:queryparam}}\
+             &${{job:queryparam}}&${{instance:queryparam}}&{}",
             variables.join("&")
         );
         self.default(

@@ -96,7 +96,7 @@ fn panels_are_side_by_side() {
 #[test]
 fn every_panel_has_a_description_and_a_unit() {
     const UNITS: [&str; 7] = [
-        "short",
+        "locale",
         "percentunit",
         "s",
         "cps",
@@ -204,10 +204,17 @@ fn links_keep_the_variables() {
                     .iter()
                     .any(|variable| variable["name"] == name)
             };
+            for kept in ["datasource", "job", "instance"] {
+                assert!(
+                    variables.contains(&format!("&${{{kept}:queryparam}}")),
+                    "{name}"
+                );
+            }
             let variables = variables
                 .split('&')
                 .filter_map(|part| part.strip_prefix("var-"));
             for variable in variables {
+                assert!(variable.ends_with(":percentencode}"), "{name}: {variable}");
                 assert!(
                     has(variable.split_once('=').unwrap().0),
                     "{name}: {variable}"
