@@ -54,6 +54,11 @@ impl Probe {
         }
     }
 
+    /// Returns whether its delay and failures are also those of a server program.
+    pub const fn measures_server(self) -> bool {
+        matches!(self, Self::Tls | Self::Http)
+    }
+
     /// Returns the longest timeout. The receivers of datagrams count nanoseconds in 32 bits.
     pub const fn max_timeout(self) -> Duration {
         Duration::from_secs(if self.is_connection() { 60 } else { 4 })

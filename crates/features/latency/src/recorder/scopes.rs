@@ -5,7 +5,7 @@
 
 use std::collections::HashSet;
 
-use heartprobe_fleet::{Class, Fleet, Probe, Target};
+use heartprobe_fleet::{Class, Fleet, Target};
 
 use crate::Series;
 
@@ -19,10 +19,12 @@ pub(super) enum Measure {
 
 impl Measure {
     pub fn of(class: &Class) -> Self {
-        match class.probe {
-            _ if !class.pinged => Self::Nothing,
-            Probe::Heartprobe | Probe::Icmp | Probe::Stamp | Probe::Tcp => Self::Network,
-            Probe::Tls | Probe::Http => Self::Requests,
+        if !class.pinged {
+            Self::Nothing
+        } else if class.probe.measures_server() {
+            Self::Requests
+        } else {
+            Self::Network
         }
     }
 }

@@ -34,7 +34,8 @@ const SPARKLINE: usize = 60;
 pub struct DelayReport {
     /// How many targets are selected, in any state.
     pub targets: u64,
-    /// The figures of all groups together.
+    /// The figures of all groups together. For a zone, HTTP and TLS targets count in delay and
+    /// loss only if it has nothing else.
     pub total: DelayFigures,
     /// The groups that have a measured target, in the order of the configuration.
     pub groups: Vec<GroupDelays>,
@@ -180,6 +181,10 @@ fn scan(overview: &Overview<'_>, filter: &DelayFilter) -> Result<DelayReport, Pr
     let (mut targets, mut total) = (0, Samples::default());
     let mut groups = vec![Samples::default(); fleet.groups.len()];
     let (mut slowest, mut lossiest) = (Worst::default(), Worst::default());
+    let topology = &overview.own.live.incidents.settings.load_full().topology;
+    let is_level = |level: &String| labels.as_ref().is_some_and(|own| own.uses_label(level));
+    let is_zone = matcher.group.is_none() && topology.iter().any(is_level);
+    let mut network: Option<Samples> = None;
     for (index, target) in fleet.iter() {
         // An error, because other clients must not get the result of half a pass.
         if threads::is_abandoned() {
@@ -193,7 +198,11 @@ fn scan(overview: &Overview<'_>, filter: &DelayFilter) -> Result<DelayReport, Pr
             && let Some(reading) = overview.reading(index)
         {
             let (rtt, loss) = (measures::rtt(&reading), measures::loss(&reading));
-            groups[fleet.class_of(target).group as usize].add(rtt, loss);
+            let class = fleet.class_of(target);
+            groups[class.group as usize].add(rtt, loss);
+            if is_zone && class.pinged && !class.probe.measures_server() {
+                network.get_or_insert_default().add(rtt, loss);
+            }
             slowest.add(index, rtt);
             lossiest.add(index, loss);
         }
@@ -209,7 +218,10 @@ fn scan(overview: &Overview<'_>, filter: &DelayFilter) -> Result<DelayReport, Pr
     let groups = groups.collect();
     Ok(DelayReport {
         targets,
-        total: total.figures(),
+        total: DelayFigures {
+            answering: total.rtts.len() as u64,
+            ..network.unwrap_or(total).figures()
+        },
         groups,
         slowest: slowest.describe(overview, |target| &mut target.rtt_seconds),
         lossiest: lossiest.describe(overview, |target| &mut target.loss),

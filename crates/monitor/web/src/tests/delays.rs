@@ -157,3 +157,30 @@ fn map_has_a_step_for_each_host() {
     );
     assert_eq!(json(&server, "states")["groups"][0].get("heat"), None);
 }
+
+#[test]
+fn web_servers_count_only_in_a_zone_without_pings() {
+    let server = pinged(&[vec![20], vec![0, 150], vec![0, 150]]);
+    let live = &server.exporter.live;
+    let mut settings = (**live.incidents.settings.load()).clone();
+    settings.topology = vec!["rack".to_owned()];
+    live.incidents.settings.store(settings.into());
+    let mut fleet = heartprobe_fleet::Fleet::clone(&live.fleet.load());
+    fleet.classes.push(heartprobe_fleet::Class {
+        probe: heartprobe_fleet::Probe::Http,
+        ..Default::default()
+    });
+    for host in [1, 2] {
+        fleet.targets[host].as_mut().unwrap().class.0 = 1;
+    }
+    live.fleet.store(fleet.into());
+    for (filter, answering, p99, loss) in [
+        ("label=rack=0", 2, 0.02, 0.0),
+        ("label=rack=1", 1, 0.15, 0.5),
+        ("label=rack=0&group=web", 2, 0.15, 0.25),
+    ] {
+        let total = &json(&server, &format!("delays?{filter}"))["total"];
+        let shown = ["answering", "rtt_p99_seconds", "loss"].map(|name| &total[name]);
+        assert_eq!(json!(shown), json!([answering, p99, loss]), "{filter}");
+    }
+}
