@@ -8,6 +8,7 @@
 
 mod episode;
 mod pairs;
+mod parts;
 mod tally;
 mod trend;
 
@@ -161,19 +162,26 @@ impl LossFinder {
                 let Some((best, mut hosts)) = choice.take(&candidates, is_losing) else {
                     break;
                 };
-                samples.extend(
-                    tallies
-                        .get(best)
-                        .and_then(|own| Some((scope(best), own.sample()?))),
-                );
                 hosts.retain(|host| !done.contains(host));
                 pairs::narrow(domains, &mut hosts, &losing, threshold / 2.0);
-                done.extend(hosts.iter().copied());
-                for &host in &hosts {
-                    tallies.remove(domains, host, losing.get(&host).copied().unwrap_or(0));
+                let mut parts =
+                    parts::lossiest(domains, &hosts, &losing, known.contains(scope(best)));
+                if parts.is_empty() {
+                    parts.insert(best, hosts);
                 }
-                found.push(hosts);
-                self.known.insert(scope(best).clone());
+                for (part, hosts) in parts {
+                    // A label that reaches far beyond the lossy hosts would not be found again.
+                    let is_inside = 2 * hosts.len() as u32 > domains.all[part].size;
+                    let domain = if is_inside { part } else { best };
+                    let sample = tallies.get(domain).and_then(Tally::sample);
+                    samples.extend(sample.map(|sample| (scope(domain), sample)));
+                    done.extend(hosts.iter().copied());
+                    for &host in &hosts {
+                        tallies.remove(domains, host, losing.get(&host).copied().unwrap_or(0));
+                    }
+                    found.push(hosts);
+                    self.known.insert(scope(domain).clone());
+                }
             }
         }
         for recovered in known.difference(&self.known) {
@@ -192,15 +200,21 @@ impl LossFinder {
 
 /// Returns the most significant of the domains that may have the highest rate. If three racks certainly lose more than their site, the
 /// racks are the cause.
-fn best(candidates: &[Candidate]) -> Option<Domain> {
+fn best(domains: &Domains, candidates: &[Candidate]) -> Option<Domain> {
     let highest = candidates
         .iter()
         .map(|one| one.at_least)
         .fold(0.0, f64::max);
     let plausible = candidates.iter().filter(|one| one.rate >= highest);
+    // Without its other sites, a group ties with the last one.
+    let size = |one: &Candidate| domains.all[one.domain].size;
     Some(
         plausible
-            .max_by(|one, other| one.gain.total_cmp(&other.gain))?
+            .max_by(|one, other| {
+                one.gain
+                    .total_cmp(&other.gain)
+                    .then(size(other).cmp(&size(one)))
+            })?
             .domain,
     )
 }
@@ -220,7 +234,7 @@ impl ScopeChoice<'_> {
         candidates: &[Candidate],
         is_losing: impl Fn(TargetIndex) -> bool,
     ) -> Option<(Domain, Vec<TargetIndex>)> {
-        let best = best(candidates)?;
+        let best = best(self.domains, candidates)?;
         self.scan_for(best, candidates);
         let chosen = self.narrower(best, candidates, is_losing).unwrap_or(best);
         self.scan_for(chosen, candidates);
@@ -234,7 +248,8 @@ impl ScopeChoice<'_> {
         }
     }
 
-    /// Returns a known scope that is no larger than `wider` and has nearly all its losing hosts. A site of one lossy rack and a
+    /// Returns a known scope that is no larger than `wider`, and loses as much or has nearly all its
+    /// losing hosts. A wider scope must prove its loss without it: a site of one lossy rack and a
     /// healthy router could otherwise outscore the rack by chance.
     fn narrower(
         &self,
@@ -243,14 +258,17 @@ impl ScopeChoice<'_> {
         is_losing: impl Fn(TargetIndex) -> bool,
     ) -> Option<Domain> {
         let domains = self.domains;
-        candidates.iter().map(|one| one.domain).find(|&domain| {
+        let at_least = candidates.iter().find(|one| one.domain == wider)?.at_least;
+        let others = candidates.iter().filter(|one| one.domain != wider);
+        let found = others.copied().find(|&Candidate { domain, rate, .. }| {
             let is_outside = |host| !domains.of(host).contains(&domain);
             let members = self.members[&wider].iter();
             let mut outside = members.filter(|&&host| is_losing(host) && is_outside(host));
             self.known.contains(&domains.all[domain].scope)
                 && domains.all[domain].size <= domains.all[wider].size
-                && outside.nth(LEAST_HOSTS as usize - 1).is_none()
-        })
+                && (rate >= at_least || outside.nth(LEAST_HOSTS as usize - 1).is_none())
+        });
+        Some(found?.domain)
     }
 }
 
