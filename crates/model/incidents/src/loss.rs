@@ -7,6 +7,7 @@
 //! too light to show in the recent pings shows in the scope's trend.
 
 mod episode;
+mod gaps;
 mod pairs;
 mod parts;
 mod tally;
@@ -140,7 +141,8 @@ impl LossFinder {
             if tally.is_known {
                 return tally
                     .candidate(domain, threshold / 2.0, threshold / 3.0)
-                    .or_else(steady);
+                    .or_else(steady)
+                    .or_else(|| tally.between_gaps(domain, threshold / 2.0));
             }
             tally
                 .candidate(domain, threshold, threshold / 3.0)

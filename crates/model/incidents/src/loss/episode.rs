@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use heartprobe_verdicts::loss::WINDOW;
 
-use super::{BLIP, LEAST_HOSTS, PENALTY, RECENT};
+use super::{BLIP, LEAST_HOSTS, PENALTY, RECENT, gaps};
 use crate::{Edge, Timing, search::likelihood};
 
 /// With this many hosts, the recent pings alone give a reliable rate.
@@ -70,6 +70,9 @@ pub fn episode_rate(histories: &[u64]) -> Option<f64> {
         WINDOW
     };
     let mut all = lost_by_age(histories);
+    if let Some(rate) = gaps::rate(&all, histories.len() as u32) {
+        return Some(rate);
+    }
     let mut sorted = all[..ages as usize].to_vec();
     sorted.sort_unstable_by(|one, other| other.cmp(one));
     let cap = Some(2 * sorted[BLIP]).filter(|&cap| cap > 0)?;

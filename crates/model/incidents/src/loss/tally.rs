@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use heartprobe_verdicts::loss::WINDOW;
 use probe_common::index::TargetIndex;
 
 use super::{
-    BLIP, LEAST_HOSTS, LostPings, RECENT, has_recent_loss,
+    BLIP, LEAST_HOSTS, LostPings, RECENT, gaps, has_recent_loss,
     trend::{Sample, Trend},
 };
 use crate::{Domains, domains::Domain, search::likelihood};
@@ -21,10 +22,10 @@ const MIN_SHARING_HOSTS: f64 = 12.0;
 const CONTRADICTION: f64 = 8.0;
 
 /// The recent pings of one domain.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug)]
 pub struct Tally {
     /// Lost pings by age.
-    lost: [u32; RECENT as usize],
+    lost: [u32; WINDOW as usize],
     /// For each span: the hosts with loss, and the sum of the squares of their lost pings.
     losing: [u32; SPANS.len()],
     squares: [u32; SPANS.len()],
@@ -54,16 +55,27 @@ fn gain(rate: f64, pings: u32, baseline: f64) -> f64 {
 }
 
 impl Tally {
+    const fn new(hosts: u32) -> Self {
+        Self {
+            lost: [0; WINDOW as usize],
+            losing: [0; SPANS.len()],
+            squares: [0; SPANS.len()],
+            ping_rate: 0.0,
+            hosts,
+            is_known: false,
+        }
+    }
+
     /// Adds the pings of a host, or removes them with -1.
     fn count(&mut self, pings: u64, ping_rate: f64, sign: i32) {
-        let mut recent = pings & ((1 << RECENT) - 1);
-        if recent == 0 {
+        if !has_recent_loss(pings) {
             return;
         }
-        while recent != 0 {
-            let lost = &mut self.lost[recent.trailing_zeros() as usize];
+        let mut left = pings & ((1 << WINDOW) - 1);
+        while left != 0 {
+            let lost = &mut self.lost[left.trailing_zeros() as usize];
             *lost = lost.saturating_add_signed(sign);
-            recent &= recent - 1;
+            left &= left - 1;
         }
         for (at, span) in SPANS.into_iter().enumerate() {
             let lost = (pings & ((1 << span) - 1)).count_ones() as i32;
@@ -119,6 +131,17 @@ impl Tally {
         spans.max_by(|one, other| one.gain.total_cmp(&other.gain))
     }
 
+    /// Returns the loss of gaps that recur, although only one of them may be recent.
+    pub fn between_gaps(&self, domain: Domain, threshold: f64) -> Option<Candidate> {
+        let rate = gaps::rate(&self.lost, self.hosts).filter(|&rate| rate > threshold)?;
+        Some(Candidate {
+            domain,
+            rate,
+            at_least: 0.0,
+            gain: gain(rate, self.hosts * RECENT, threshold),
+        })
+    }
+
     /// Returns the recent loss without a short interruption. The worst intervals count unless they
     /// stand out, because leaving them out would turn 3 % into 2.4 %.
     fn recent_rate(&self) -> f64 {
@@ -137,7 +160,7 @@ impl Tally {
         let (at, rate) = (SPANS.len() - 1, self.recent_rate());
         let interval =
             Duration::try_from_secs_f64(f64::from(self.losing[at]) / self.ping_rate).ok()?;
-        self.is_spread(at, self.lost.iter().sum(), rate)
+        self.is_spread(at, self.lost[..SPANS[at]].iter().sum(), rate)
             .then_some(Sample { rate, interval })
     }
 
@@ -192,13 +215,7 @@ impl Tallies {
             .filter(|&domain| hosts[domain] >= LEAST_HOSTS)
         {
             positions[domain] = all.len();
-            all.push((
-                domain,
-                Tally {
-                    hosts: domains.all[domain].size,
-                    ..Tally::default()
-                },
-            ));
+            all.push((domain, Tally::new(domains.all[domain].size)));
         }
         for &(host, pings) in losing {
             let ping_rate = ping_rate(domains, host);
