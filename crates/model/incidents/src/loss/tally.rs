@@ -18,6 +18,10 @@ const SPANS: [usize; 3] = [9, 14, RECENT as usize];
 /// member of a link bundle spares the other hosts. A known scope needs two thirds as many.
 const MIN_SHARING_HOSTS: f64 = 12.0;
 
+/// Half as many are enough if each loses less than this. Such hosts turn lossy minutes apart, and
+/// would get one incident each. Worse hosts turn lossy together, and the tracker finds their scope.
+const MODERATE_LOSS: f64 = 0.4;
+
 /// Steady loss has ended when the recent pings contradict it by this log-likelihood ratio.
 const CONTRADICTION: f64 = 8.0;
 
@@ -103,8 +107,16 @@ impl Tally {
         let expected = hosts * (1.0 - (1.0 - rate).powi(SPANS[at] as i32));
         let sharing = f64::from(lost).powi(2) / f64::from(self.squares[at].max(1));
         let leeway = if self.is_known { 1.5 } else { 1.0 };
+        let (_, worst) = self.lost_and_blip(SPANS[at]);
+        let is_moderate = f64::from(worst) < MODERATE_LOSS * f64::from(losing) * BLIP as f64;
+        let needed = MIN_SHARING_HOSTS
+            / if is_moderate || self.is_known {
+                2.0
+            } else {
+                1.0
+            };
         losing >= LEAST_HOSTS && f64::from(losing) >= 0.75 * expected
-            || sharing * leeway >= MIN_SHARING_HOSTS.max(hosts / 10.0)
+            || sharing * leeway >= needed.max(hosts / 10.0)
     }
 
     /// Returns its most significant loss above `threshold`, if that is spread over its hosts.
