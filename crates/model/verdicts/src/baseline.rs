@@ -147,6 +147,17 @@ impl RttBaseline {
         self
     }
 
+    /// Returns the baseline of a target whose delay may have been repaired. One more high sample
+    /// makes it [`Slowness::Rising`] again.
+    #[must_use]
+    pub fn doubted(self) -> Self {
+        Self {
+            evidence: self.evidence.min(SLOW_SAMPLES / 2 - 1),
+            slow_for: 0,
+            ..self
+        }
+    }
+
     /// Returns how the recent round-trip times compare with the baseline.
     pub const fn slowness(self) -> Slowness {
         if self.slow_for > 0 {

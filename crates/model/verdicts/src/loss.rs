@@ -71,6 +71,13 @@ impl LossHistory {
         }
     }
 
+    /// Returns the history as if it had only its `count` latest pings.
+    #[must_use]
+    pub fn latest(self, count: u32, policy: LossPolicy) -> Self {
+        let kept = self.aged(self.known().saturating_sub(count));
+        Self(kept.0 & !LOSSY).after(0, false, policy)
+    }
+
     /// Returns whether the target is lossy.
     pub const fn is_lossy(self) -> bool {
         self.0 & LOSSY != 0

@@ -9,6 +9,7 @@
 
 mod changes;
 mod delays;
+mod excused;
 mod gray;
 mod obstacles;
 mod pauses;

@@ -15,14 +15,14 @@ use heartprobe_incidents::{
 use heartprobe_live::{
     maintenance::window_of_host, overview::Overview, readings::TargetReading, snapshot::Live,
 };
-use heartprobe_rows::{marks::union, path_quality::MtuStatus};
+use heartprobe_rows::{Observed, marks::union, path_quality::MtuStatus};
 use heartprobe_verdicts::{
     baseline::{RttBaseline, Slowness},
     verdict::State,
 };
 use probe_common::index::TargetIndex;
 
-use super::{delays::Delays, saved_paths::SavedPaths};
+use super::{delays::Delays, excused::Excused, saved_paths::SavedPaths};
 
 /// The pause between two searches is so many times as long as the last one took, within these limits.
 const PAUSE: u32 = 200;
@@ -50,6 +50,7 @@ pub struct GrayFailures {
     /// The lossy scopes of the last run. They count as known until they have a trend again.
     earlier_scopes: Vec<IncidentScope>,
     delays: Delays,
+    excused: Excused,
     first_search: Option<Instant>,
     fleet: Arc<Fleet>,
     own_fleet: Arc<Fleet>,
@@ -101,6 +102,10 @@ impl GrayFailures {
         let readings = failing
             .filter(|reading| !rises.contains_key(&reading.index))
             .chain(rises.keys().filter_map(|&host| overview.own.reading(host)));
+        let readings = readings.map(|reading| {
+            let loss = self.excused.loss(&live.observed, &reading);
+            (reading, loss)
+        });
         self.earlier
             .with(&overview.own.fleet, readings, &self.delays, time)
     }
@@ -220,7 +225,9 @@ impl GrayFailures {
         let (mut losing, since_isolation) = (Vec::new(), self.isolated.map(|at| at.elapsed()));
         let len = own.fleet.targets.len();
         let troubled = observed.target_states.troubled(len);
-        for index in union(&[&troubled, &observed.quality.degraded(len)]) {
+        let degraded = observed.quality.degraded(len);
+        self.excused.update(own, &troubled, &degraded);
+        for index in union(&[&troubled, &degraded]) {
             let history = observed.target_states.loss(index);
             let slowness = observed.quality.baseline(index).slowness();
             let has_loss = history.is_lossy() || loss::has_recent_loss(history.pings());
@@ -237,6 +244,7 @@ impl GrayFailures {
             else {
                 continue;
             };
+            let history = self.excused.loss(observed, &reading);
             let pings = since_isolation.map_or(history.pings(), |time| {
                 let count = time
                     .saturating_sub(reading.class.timeout)
@@ -273,7 +281,16 @@ impl GrayFailures {
             }
             let domains = self.zones.as_ref().unwrap_or(&domains);
             let not_pinged = self.not_pinged.get_or_insert_with(|| not_pinged(overview));
-            let excluded = union(&[not_pinged, &without_evidence(overview, &troubled)]);
+            let unproven = self.excused.unproven(observed);
+            let unproven: Vec<_> = unproven
+                .filter_map(|host| overview.in_whole(host))
+                .collect();
+            let excluded = union(&[
+                not_pinged,
+                &without_evidence(overview, &troubled),
+                &unproven,
+            ]);
+            losing.retain(|(host, _)| excluded.binary_search(host).is_err());
             self.lossy_scopes =
                 self.finder
                     .find(domains, &losing, &excluded, settings.loss_threshold);
@@ -365,7 +382,7 @@ pub fn measure(
             let is_lossy = |host: &&TargetIndex| {
                 matches!(gray.conditions.get(host), Some(HostCondition::Symptom(_)))
             };
-            measure_loss(&readings())
+            measure_loss(&gray.excused, &overview.own.live.observed, &readings())
                 .filter(|_| 2 * hosts.iter().filter(is_lossy).count() > hosts.len())
         }
         IncidentKind::Mtu => {
@@ -390,12 +407,12 @@ pub fn measure(
     }
 }
 
-fn measure_loss(readings: &[TargetReading<'_>]) -> Option<Measurement> {
-    let histories: Vec<_> = readings
-        .iter()
-        .map(|reading| reading.loss().pings())
-        .collect();
-    let rate = loss::episode_rate(&histories)?;
+fn measure_loss(
+    excused: &Excused,
+    observed: &Observed,
+    readings: &[TargetReading<'_>],
+) -> Option<Measurement> {
+    let rate = loss::episode_rate(&excused.histories(observed, readings))?;
     let broken_port = |reading: &TargetReading<'_>| {
         let worst = reading.worst_path()?;
         let port = reading.source_port(worst.path)?;

@@ -52,13 +52,13 @@ impl SavedPaths {
     pub fn with<'a>(
         &self,
         fleet: &Fleet,
-        readings: impl Iterator<Item = TargetReading<'a>>,
+        readings: impl Iterator<Item = (TargetReading<'a>, LossHistory)>,
         delays: &Delays,
         time: u64,
     ) -> Self {
-        let paths = readings.map(|reading| SavedPath {
+        let paths = readings.map(|(reading, loss)| SavedPath {
             key: fleet.key_of(reading.target),
-            loss: reading.loss().0,
+            loss: loss.0,
             baseline: reading.baseline().to_bits(),
             mtu_limit: reading.mtu().limit(),
             rise: delays.rises.get(&reading.index).copied(),
