@@ -9,6 +9,7 @@
 //!    headline.
 
 pub mod adoption;
+mod by_site;
 pub mod causes;
 pub mod degraded;
 mod draft;

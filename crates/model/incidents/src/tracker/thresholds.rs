@@ -63,6 +63,8 @@ pub const MAX_TRACED: usize = 2_000;
 
 /// More unrelated hosts than this share the incident `other`, whatever `max_open` allows.
 pub const FLOOD_HOSTS: usize = 100;
+/// Up to this many lossy or slow sites get one incident each.
+pub const MAX_SEPARATE_SITES: usize = 3;
 /// A host counts as flapping for at most 20 minutes after its last outage.
 pub const FLAP_DECAY: Duration = Duration::from_mins(25);
 /// One loss rate has another cause than a second if it is this many times as high.

@@ -5,6 +5,7 @@ mod downtime;
 mod history;
 mod open;
 mod services;
+mod sites;
 mod step;
 mod topic;
 
@@ -19,6 +20,7 @@ pub use self::{
     history::{History, Past},
     open::{Claim, Member, OpenIncident, REFERENCES, SEVERAL_GROUPS, Status, Subject, recent},
     services::ServiceClocks,
+    sites::{Site, Sites},
     step::{Changes, Clock, Role, START, Step, Times},
     topic::Topic,
 };

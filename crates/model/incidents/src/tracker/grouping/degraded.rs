@@ -4,7 +4,7 @@
 use foldhash::HashMap;
 use probe_common::index::TargetIndex;
 
-use super::{machines, scopes};
+use super::{by_site, machines, scopes};
 use crate::{
     IncidentScope, Rule,
     search::Finding,
@@ -19,22 +19,25 @@ pub fn decide(facts: &Facts<'_>, topic: &Topic, due: &[TargetIndex]) -> Vec<Deci
     if due.is_empty() {
         return Vec::new();
     }
-    let bad = facts.waiting.select(topic, |own| {
+    let mut bad = facts.waiting.select(topic, |own| {
         own.phase > Phase::Gathering || own.hold <= facts.now
     });
-    let (mut findings, mut lone) = scopes::find(facts, topic, &bad);
+    let mut decisions = by_site::stragglers(facts, topic, &mut bad);
+    let (findings, mut lone) = scopes::find(facts, topic, &bad);
+    let narrow = |finding| by_site::narrow(facts, topic, finding, &mut lone);
+    let mut findings: Vec<_> = findings.into_iter().flat_map(narrow).collect();
     drop_spare(facts, topic, &mut lone);
     let decide = |scope, hosts| Decision::new(Rule::Immediate, topic, scope, hosts);
     // If several scopes are each under 5 % affected, blame none.
     let is_sparse = |finding: &Finding| 20 * (finding.hosts.len() as u32) < finding.size;
     let is_scattered = findings.iter().filter(|own| is_sparse(own)).count() >= MIN_PARTIAL_SCOPES;
-    let mut decisions = Vec::new();
     if is_scattered || lone.len() > FLOOD_HOSTS.max(facts.step.settings.max_open) {
         let sparse = findings.extract_if(.., |own| is_scattered && is_sparse(own));
         lone.extend(sparse.flat_map(|finding| finding.hosts));
         sort(&mut lone);
         decisions.push(decide(IncidentScope::Other, std::mem::take(&mut lone)));
     }
+    by_site::merge(facts, topic, &mut findings);
     decisions.extend(
         findings
             .into_iter()

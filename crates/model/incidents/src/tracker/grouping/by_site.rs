@@ -1,0 +1,154 @@
+//! Keeps the loss and delay of different sites apart. Each site has its own link, so a wider scope
+//! is to blame only if nearly all its sites suffer.
+
+use std::collections::BTreeMap;
+
+use probe_common::index::TargetIndex;
+
+use super::scopes;
+use crate::{
+    HostCondition, IncidentKind, IncidentScope, Rule,
+    domains::Extent,
+    search::Finding,
+    tracker::{
+        due::facts::Facts,
+        thresholds::{MAX_SEPARATE_SITES, MIN_SHARED_HOSTS},
+        values::{Decision, Site, Sites, Topic, has, sort},
+    },
+};
+
+/// Replaces a finding that blames too wide a scope. Hosts that are left over are added to `lone`.
+pub fn narrow(
+    facts: &Facts<'_>,
+    topic: &Topic,
+    mut finding: Finding,
+    lone: &mut Vec<TargetIndex>,
+) -> Vec<Finding> {
+    let applies = matches!(topic.kind, IncidentKind::Loss | IncidentKind::Slow)
+        && !matches!(finding.scope, IncidentScope::Parent(_));
+    let Some(sites) = Sites::new(facts.step).filter(|_| applies) else {
+        return vec![finding];
+    };
+    let parts = sites.divide(finding.hosts.iter().copied());
+    if parts.len() == 1 || is_everywhere(facts, &sites, topic, &finding.scope) {
+        return vec![finding];
+    }
+    let (shared, strays): (Vec<_>, Vec<_>) =
+        (parts.into_values()).partition(|hosts| hosts.len() >= MIN_SHARED_HOSTS as usize);
+    let strays = strays.concat();
+    if shared.len() > MAX_SEPARATE_SITES
+        || strays.len() > MAX_SEPARATE_SITES.min(finding.hosts.len() / 3)
+    {
+        finding.scope = sites
+            .domains
+            .narrowest(&finding.hosts, &facts.step.settings.topology);
+        return vec![finding];
+    }
+    lone.extend(strays);
+    let mut findings = Vec::new();
+    for hosts in shared {
+        let (found, others) = scopes::find(facts, topic, &hosts);
+        findings.extend(found);
+        lone.extend(others);
+    }
+    sort(lone);
+    findings
+}
+
+/// Gives many sites that begin to lose pings together one finding, or a carrier's fault would page
+/// for each.
+pub fn merge(facts: &Facts<'_>, topic: &Topic, findings: &mut Vec<Finding>) {
+    let topology = &facts.step.settings.topology;
+    let is_site = |finding: &Finding| matches!(&finding.scope, IncidentScope::Labels(own) if own.len() == 1 && topology.first() == Some(&own[0].0));
+    let count = findings.iter().filter(|own| is_site(own)).count();
+    if topic.kind != IncidentKind::Loss || count <= MAX_SEPARATE_SITES {
+        return;
+    }
+    let merged = findings
+        .extract_if(.., |own| is_site(own))
+        .reduce(|mut all, next| {
+            all.hosts.extend(next.hosts);
+            Finding {
+                size: all.size + next.size,
+                elsewhere: next.elsewhere,
+                ..all
+            }
+        });
+    findings.extend(merged.map(|mut all| {
+        sort(&mut all.hosts);
+        Finding {
+            scope: facts.domains().narrowest(&all.hosts, topology),
+            ..all
+        }
+    }));
+}
+
+/// Returns whether four in five sites of a scope suffer. Jittery hosts turn slow at random times,
+/// so a third of the scope's fraction of bad hosts is enough for a site.
+fn is_everywhere(
+    facts: &Facts<'_>,
+    sites: &Sites<'_>,
+    topic: &Topic,
+    scope: &IncidentScope,
+) -> bool {
+    let (domains, extent) = (&sites.domains, sites.domains.extent(scope));
+    let Extent::Domains(wanted) = &extent else {
+        return true;
+    };
+    // The bad hosts, and all hosts that could show the symptom.
+    let mut counts = BTreeMap::<Site, [u64; 2]>::new();
+    for cohort in &domains.cohorts {
+        if wanted.iter().all(|own| cohort.domains.contains(own)) {
+            counts.entry(sites.among(&cohort.domains)).or_default()[1] += u64::from(cohort.hosts);
+        }
+    }
+    for (host, state) in facts
+        .clocks
+        .iter()
+        .filter(|own| domains.contains(&extent, own.0))
+    {
+        let [bad, all] = counts.entry(sites.among(domains.of(host))).or_default();
+        if state.is_out() || state.condition == HostCondition::Maintenance {
+            *all = all.saturating_sub(1);
+        } else if Topic::of_condition(&state.condition).as_ref() == Some(topic) {
+            *bad += 1;
+        }
+    }
+    counts.retain(|_, own| own[1] >= MIN_SHARED_HOSTS.into());
+    let [bad, all] = [0, 1].map(|at| counts.values().map(|own| own[at]).sum::<u64>());
+    let suffering = counts
+        .values()
+        .filter(|own| 3 * own[0] * all >= bad * own[1]);
+    5 * suffering.count() >= 4 * counts.len()
+}
+
+/// Takes the slow hosts out of `bad` whose site already has a quarter of its hosts in an incident,
+/// and lets them join that. They would otherwise look like a new cause.
+pub fn stragglers(facts: &Facts<'_>, topic: &Topic, bad: &mut Vec<TargetIndex>) -> Vec<Decision> {
+    let Some(sites) = Sites::new(facts.step).filter(|_| topic.kind == IncidentKind::Slow) else {
+        return Vec::new();
+    };
+    let mut decisions = Vec::new();
+    for open in facts.open.iter().rev() {
+        let headline = open.headline();
+        if !topic.matches(headline) || headline.is_single() || open.wave.is_absorbed {
+            continue;
+        }
+        let members = sites.divide(open.affected());
+        let mut hosts = scopes::within(facts, headline, bad);
+        hosts.retain(|&host| {
+            let site = sites.among(sites.domains.of(host));
+            let known = members.get(&site).map_or(0, Vec::len) as u32;
+            open.member(host).is_none()
+                && site.is_some_and(|own| 4 * known >= sites.domains.all[own].size)
+        });
+        bad.retain(|&host| !has(&hosts, host));
+        decisions.push(Decision::new(
+            Rule::Immediate,
+            topic,
+            headline.scope.clone(),
+            hosts,
+        ));
+    }
+    decisions
+}
