@@ -253,6 +253,9 @@ pub struct Incident {
     /// Whether some paths to its hosts were seen to lose everything.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_dead_paths: bool,
+    /// For loss or delay in a scope of several sites: the affected ones, the worst first.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub worst_sites: String,
     /// How well `since` is known, for a symptom that takes minutes to notice.
     #[serde(
         default,
@@ -310,6 +313,7 @@ impl Incident {
             timeline: Vec::new(),
             measurement: None,
             has_dead_paths: false,
+            worst_sites: String::new(),
             onset: None,
             ending: None,
             evidence: Evidence::default(),

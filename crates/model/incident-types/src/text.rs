@@ -76,6 +76,9 @@ impl Locale {
             (_, _, Some(flaps)) => format!("{}; {flaps}", self.hosts_summary(incident)),
             (_, _, None) => self.hosts_summary(incident),
         };
+        if !incident.worst_sites.is_empty() && incident.recovered.is_none() {
+            summary = format!("{summary}; worst first: {}", incident.worst_sites);
+        }
         if incident.down_before > 0 && incident.recovered.is_none() {
             summary = format!(
                 "{summary}; {} more already down",

@@ -8,6 +8,7 @@
 //! [`findings`] and [`paths`] are not about hosts, and pass only through this stage.
 
 pub mod dating;
+pub mod figures;
 pub mod findings;
 pub mod group_alerts;
 pub mod ledger;

@@ -17,7 +17,7 @@ use super::{
     },
     inventory::Inventory,
     life_cycle::{
-        dating,
+        dating, figures,
         findings::{self, Findings},
         group_alerts,
         ledger::Ledger,
@@ -402,6 +402,7 @@ impl Stages {
         members::add_groups(&mut self.ledger, at, groups);
         let (open, fleet) = (&mut self.ledger.open[at], step.view.fleet());
         members::complete(open, fleet, decision, background, opened, clock);
+        figures::name_worst(step, open, &decision.hosts);
         self.inventory.note_paged(decision, clock);
         self.count_removed(&[]);
         let known = KnownHosts::new(&self.inventory, &self.clocks);

@@ -69,6 +69,10 @@ pub const MAX_SEPARATE_SITES: usize = 3;
 pub const FLAP_DECAY: Duration = Duration::from_mins(25);
 /// One loss rate has another cause than a second if it is this many times as high.
 pub const LOSS_FACTOR: u32 = 3;
+/// A site loses more than the others if it is this many standard errors above them.
+pub const MIN_STANDARD_ERRORS: f64 = 3.5;
+/// Such a site leaves its warning after this many intervals.
+pub const UNEVEN_INTERVALS: u32 = 5;
 
 // Bounds.
 

@@ -8,16 +8,16 @@ use std::time::Duration;
 
 use probe_common::index::TargetIndex;
 
-use super::{ledger::Ledger, recovery, sharing::PeerStatus, status};
+use super::{figures, ledger::Ledger, recovery, sharing::PeerStatus, status};
 use crate::{
-    IncidentKind, Measurement, Pattern, Rule, Severity,
+    IncidentKind, Pattern, Rule,
     search::{Question, search},
     tracker::{
         clocks::{Clocks, Readings, known::KnownHosts},
         due::groups::Groups,
         thresholds::{
-            BACKOFF_QUIET, LOSS_FACTOR, MAX_GATHER, MAX_NAMES, MAX_SUCCESSORS, MAX_TRACED,
-            MEASURED_PER_SECOND, TRACE_TIME,
+            BACKOFF_QUIET, MAX_GATHER, MAX_NAMES, MAX_SUCCESSORS, MAX_TRACED, MEASURED_PER_SECOND,
+            TRACE_TIME,
         },
         values::{Claim, Clock, OpenIncident, Status, Step, Subject, Topic, class_of, has},
     },
@@ -163,7 +163,7 @@ fn mark_leaving(
         headline.kind,
         IncidentKind::Loss | IncidentKind::Mtu | IncidentKind::Slow
     ) {
-        measure(step, open);
+        figures::measure(step, open);
         let pause = (open.members.len() as u64 / MEASURED_PER_SECOND).clamp(1, 5);
         open.review_at(clock + Duration::from_secs(pause));
     }
@@ -271,6 +271,9 @@ fn outgrown(
     failing: Vec<TargetIndex>,
     clock: Clock,
 ) -> Vec<TargetIndex> {
+    if let Some(hosts) = figures::leaving_sites(step, open, &failing, clock) {
+        return hosts;
+    }
     if has_escalated(step, open, &failing) {
         return failing;
     }
@@ -282,7 +285,7 @@ fn outgrown(
         Some(_) if has_other_causes(step, open, &failing) => return failing,
         _ => {}
     }
-    lossier_parts(step, open, &failing)
+    figures::lossier_parts(step, open, &failing)
 }
 
 /// Returns whether its loss has grown so much that it would be more urgent if it opened now. Its
@@ -333,67 +336,6 @@ fn has_other_causes(step: &Step<'_>, open: &OpenIncident, stragglers: &[TargetIn
         && findings
             .iter()
             .all(|finding| 2 * finding.size <= open.incident.peak)
-}
-
-/// Returns the members of a lossy scope that are in a part of it with critical loss, far above that
-/// of the rest.
-fn lossier_parts(
-    step: &Step<'_>,
-    open: &OpenIncident,
-    members: &[TargetIndex],
-) -> Vec<TargetIndex> {
-    let headline = open.headline();
-    if headline.kind != IncidentKind::Loss || headline.is_single() {
-        return Vec::new();
-    }
-    let loss = |hosts: &[TargetIndex]| match step.view.measure(IncidentKind::Loss, hosts)? {
-        measured @ Measurement::Loss { permille, .. } => {
-            Some((permille, measured.severity(&headline.scope)))
-        }
-        _ => None,
-    };
-    let mut leaving = Vec::new();
-    for scope in step
-        .view
-        .lossy_scopes()
-        .iter()
-        .filter(|scope| scope.len() < members.len())
-    {
-        let (part, rest): (Vec<_>, Vec<_>) = members
-            .iter()
-            .partition(|host| scope.binary_search(host).is_ok());
-        if 2 * part.len() > scope.len()
-            && let Some((own, Some(Severity::Critical))) = loss(&part)
-            && loss(&rest).is_some_and(|(rest, _)| own >= LOSS_FACTOR * rest)
-        {
-            leaving.extend(part);
-        }
-    }
-    leaving
-}
-
-/// Updates the measurement of an incident, if it differs by more than noise.
-fn measure(step: &Step<'_>, open: &mut OpenIncident) {
-    if open.recovered.is_some() {
-        return;
-    }
-    let members: Vec<_> = open.affected().collect();
-    let (shown, headline) = (open.incident.measurement, open.headline());
-    let is_news = |measured: &Measurement| {
-        shown.is_none_or(|shown| {
-            measured.differs_from(shown)
-                || measured.severity(&headline.scope) < shown.severity(&headline.scope)
-        })
-    };
-    if let Some(measured) = step.view.measure(headline.kind, &members).filter(is_news) {
-        open.edit().measurement = Some(measured);
-    }
-    if open.headline().kind == IncidentKind::Loss
-        && !open.incident.has_dead_paths
-        && step.view.has_dead_paths(&members)
-    {
-        open.edit().has_dead_paths = true;
-    }
 }
 
 /// Records where the path to a dead member ends. Traces start in the order of deaths, so any member

@@ -121,6 +121,8 @@ pub struct OpenIncident {
     pub next_review: Option<Clock>,
     /// Since when at most half as many members are affected as at its peak.
     pub recovered: Option<Clock>,
+    /// Since when some sites of a warning have had critical loss, and the others not.
+    pub uneven_since: Option<Clock>,
     /// The number of affected members in its page; 0 until it is published.
     pub paged: u32,
     /// How many hosts a member stands for. Only a path, certificate or group stands for several.
@@ -155,6 +157,7 @@ impl OpenIncident {
             has_ebbed: false,
             next_review: None,
             recovered: None,
+            uneven_since: None,
             // Release 0.2.0 did not record it, and its past growth must not page now.
             paged: Some(headline.count)
                 .filter(|&count| count > 0)

@@ -1,0 +1,214 @@
+//! Keeps the loss, delay or MTU of an incident up to date, and finds the members that lose far more
+//! than it says.
+
+use std::cmp::Reverse;
+
+use probe_common::index::TargetIndex;
+
+use crate::{
+    IncidentKind, IncidentScope, Measurement, Severity,
+    loss::RECENT,
+    text,
+    tracker::{
+        thresholds::{
+            LOSS_FACTOR, MAX_NAMES, MIN_SHARED_HOSTS, MIN_STANDARD_ERRORS, UNEVEN_INTERVALS,
+        },
+        values::{Claim, Clock, OpenIncident, Sites, Step, has, interval_of},
+    },
+};
+
+/// Updates the measurement of an incident, if it differs by more than noise.
+pub fn measure(step: &Step<'_>, open: &mut OpenIncident) {
+    let members = measured_members(step, open);
+    let (shown, headline) = (open.incident.measurement, open.headline());
+    if members.is_empty() {
+        if open.recovered.is_some() && !open.incident.worst_sites.is_empty() {
+            open.edit().worst_sites.clear();
+        }
+        return;
+    }
+    let is_news = |measured: &Measurement| {
+        shown.is_none_or(|shown| {
+            measured.differs_from(shown)
+                || measured.severity(&headline.scope) < shown.severity(&headline.scope)
+        })
+    };
+    if let Some(measured) = step.view.measure(headline.kind, &members).filter(is_news) {
+        open.edit().measurement = Some(measured);
+    }
+    if open.headline().kind == IncidentKind::Loss
+        && !open.incident.has_dead_paths
+        && step.view.has_dead_paths(&members)
+    {
+        open.edit().has_dead_paths = true;
+    }
+    name_worst(step, open, &members);
+}
+
+/// Returns the members that the figure describes. After most have recovered, scattered stragglers
+/// must not change it, but a scope that still suffers must.
+fn measured_members(step: &Step<'_>, open: &OpenIncident) -> Vec<TargetIndex> {
+    if open.recovered.is_none() {
+        return open.affected().collect();
+    }
+    if open.headline().kind == IncidentKind::Loss {
+        let lossy = step.view.lossy_scopes().iter().filter_map(|scope| {
+            let members = open
+                .among(scope)
+                .into_iter()
+                .filter(|own| own.1 == Claim::Explains);
+            Some(members.map(|own| own.0).collect::<Vec<_>>())
+                .filter(|own| own.len() >= MIN_SHARED_HOSTS as usize)
+        });
+        return lossy.flatten().collect();
+    }
+    let Some(sites) = sites_of(step, open) else {
+        return Vec::new();
+    };
+    let is_failing = |&host: &TargetIndex| open.member(host).is_some_and(|own| own.was_failing);
+    let mut parts = sites.divide(open.affected().filter(is_failing));
+    parts.retain(|site, hosts| {
+        site.is_some_and(|own| 2 * hosts.len() as u32 > sites.domains.all[own].size)
+    });
+    parts.into_values().flatten().collect()
+}
+
+/// Returns the sites of the fleet, if an incident can span several.
+fn sites_of<'a>(step: &Step<'a>, open: &OpenIncident) -> Option<Sites<'a>> {
+    let headline = open.headline();
+    let is_wide = !headline.is_single()
+        && headline.scope != IncidentScope::Other
+        && !headline
+            .labels
+            .contains_key(step.settings.topology.first()?);
+    is_wide.then(|| Sites::new(step))?
+}
+
+/// Names the sites of these members, the worst first.
+pub fn name_worst(step: &Step<'_>, open: &mut OpenIncident, members: &[TargetIndex]) {
+    let kind = open.headline().kind;
+    let is_measured = matches!(kind, IncidentKind::Loss | IncidentKind::Slow);
+    let Some(sites) = is_measured.then(|| sites_of(step, open)).flatten() else {
+        return;
+    };
+    let parts = sites.divide(members.iter().copied()).into_iter();
+    let ranked = parts.filter_map(|(site, hosts)| {
+        let site = site.filter(|_| hosts.len() >= MIN_SHARED_HOSTS as usize)?;
+        let harm = match step.view.measure(kind, &hosts)? {
+            Measurement::Loss { permille, .. } => permille,
+            Measurement::Slow {
+                micros,
+                usual_micros,
+            } => micros.saturating_sub(usual_micros),
+            Measurement::Mtu { .. } => return None,
+        };
+        Some((
+            Reverse(u64::from(harm)),
+            sites.domains.all[site].scope.to_string(),
+        ))
+    });
+    let mut ranked: Vec<_> = ranked.collect();
+    ranked.sort_unstable();
+    let Some(&(Reverse(worst), _)) = ranked.first() else {
+        return;
+    };
+    // Each new sentence is a new series, so noise must not reorder the sites.
+    let shown = &open.incident.worst_sites;
+    let is_still_worst = |(harm, name): &(Reverse<u64>, String)| {
+        4 * harm.0 >= 3 * worst
+            && shown
+                .strip_prefix(name)
+                .is_some_and(|rest| rest.is_empty() || rest.starts_with([',', ' ']))
+    };
+    if open.is_changed || !ranked.iter().any(is_still_worst) {
+        open.edit().worst_sites = text::names(ranked.into_iter().map(|own| own.1), MAX_NAMES);
+    }
+}
+
+/// Returns the loss of some hosts as a fraction, and whether that is critical in a shared scope.
+fn loss(step: &Step<'_>, hosts: &[TargetIndex]) -> Option<(f64, bool)> {
+    let measured @ Measurement::Loss { permille, .. } =
+        step.view.measure(IncidentKind::Loss, hosts)?
+    else {
+        return None;
+    };
+    Some((
+        f64::from(permille) / 1e3,
+        measured.severity(&IncidentScope::Fleet).is_some(),
+    ))
+}
+
+/// Returns the members of a lossy scope that are in a part of it with critical loss, far above that
+/// of the rest.
+pub fn lossier_parts(
+    step: &Step<'_>,
+    open: &OpenIncident,
+    members: &[TargetIndex],
+) -> Vec<TargetIndex> {
+    let headline = open.headline();
+    if headline.kind != IncidentKind::Loss || headline.is_single() {
+        return Vec::new();
+    }
+    let mut leaving = Vec::new();
+    for scope in step
+        .view
+        .lossy_scopes()
+        .iter()
+        .filter(|own| own.len() < members.len())
+    {
+        let (part, rest): (Vec<_>, Vec<_>) = members.iter().partition(|&&host| has(scope, host));
+        if 2 * part.len() > scope.len()
+            && let Some((own, true)) = loss(step, &part)
+            && loss(step, &rest).is_some_and(|(rest, _)| own >= f64::from(LOSS_FACTOR) * rest)
+        {
+            leaving.extend(part);
+        }
+    }
+    leaving
+}
+
+/// Returns the members that leave a warning because only their sites are critical; `None` if no
+/// site stands out. The list is empty at first, since loss that grows everywhere shows in some
+/// sites sooner.
+pub fn leaving_sites(
+    step: &Step<'_>,
+    open: &mut OpenIncident,
+    members: &[TargetIndex],
+    clock: Clock,
+) -> Option<Vec<TargetIndex>> {
+    let since = open.uneven_since.take().unwrap_or(clock);
+    let hosts = critical_sites(step, open, members, clock)?;
+    open.uneven_since = Some(since);
+    let due = since + interval_of(step.view.fleet(), hosts[0]) * UNEVEN_INTERVALS;
+    Some(if clock < due { Vec::new() } else { hosts })
+}
+
+/// Returns the members of a warning whose sites have critical loss, if the other members have not.
+fn critical_sites(
+    step: &Step<'_>,
+    open: &OpenIncident,
+    members: &[TargetIndex],
+    clock: Clock,
+) -> Option<Vec<TargetIndex>> {
+    let headline = open.headline();
+    if headline.kind != IncidentKind::Loss || headline.severity == Severity::Critical {
+        return None;
+    }
+    let mut parts = sites_of(step, open)?.divide(members.iter().copied());
+    parts.retain(|site, hosts| site.is_some() && hosts.len() >= MIN_SHARED_HOSTS as usize);
+    let losses: Vec<_> = parts
+        .into_values()
+        .filter_map(|hosts| Some((loss(step, &hosts)?, hosts)))
+        .collect();
+    let (critical, mild): (Vec<_>, Vec<_>) = losses.into_iter().partition(|own| own.0.1);
+    let interval = interval_of(step.view.fleet(), critical.first()?.1[0]);
+    let mild: Vec<_> = mild.into_iter().flat_map(|own| own.1).collect();
+    let (usual, _) = loss(step, &mild).filter(|own| !own.1)?;
+    // One of many small sites is above 10 % by chance, most of all while the loss is new.
+    let age = clock.saturating_sub(open.opened).div_duration_f64(interval);
+    let pings = (1.0 + age / 2.0).min(RECENT.into());
+    let certain = critical.into_iter().filter(|((own, _), hosts)| {
+        own - usual > MIN_STANDARD_ERRORS * (usual / (pings * hosts.len() as f64)).sqrt()
+    });
+    Some(certain.flat_map(|own| own.1).collect::<Vec<_>>()).filter(|hosts| !hosts.is_empty())
+}
