@@ -250,6 +250,9 @@ pub struct Incident {
     /// How bad it is or last was, for kinds that have a measure.
     #[serde(default, deserialize_with = "or_default")]
     pub measurement: Option<Measurement>,
+    /// Whether it is about the loss of HTTP and TLS targets only, which counts failed requests.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_of_requests: bool,
     /// Whether some paths to its hosts were seen to lose everything.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_dead_paths: bool,
@@ -312,6 +315,7 @@ impl Incident {
             members: Vec::new(),
             timeline: Vec::new(),
             measurement: None,
+            is_of_requests: false,
             has_dead_paths: false,
             worst_sites: String::new(),
             onset: None,

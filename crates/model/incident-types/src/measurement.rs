@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use heartprobe_fleet::Probe;
 use serde::{Deserialize, Serialize};
 
 use crate::{IncidentScope, MeshScope, Severity};
@@ -38,7 +39,31 @@ pub enum Measurement {
     },
 }
 
+/// Returns a fraction in thousandths as `0.4 %` or `19 %`.
+fn percent(permille: u32) -> String {
+    match permille {
+        ..10 => format!("0.{} %", permille.max(1)),
+        _ => format!("{} %", (permille + 5) / 10),
+    }
+}
+
 impl Measurement {
+    /// Returns whether the loss of a probe includes requests that the server has failed.
+    pub const fn counts_requests(probe: Probe) -> bool {
+        matches!(probe, Probe::Http | Probe::Tls)
+    }
+
+    /// Returns it in words. The label `cause` keeps the wording for pings, because silences and
+    /// routes may match that.
+    pub fn text(self, is_of_requests: bool) -> String {
+        match self {
+            Self::Loss { permille, .. } if is_of_requests => {
+                format!("fails {} of requests", percent(permille))
+            }
+            _ => self.to_string(),
+        }
+    }
+
     /// Returns the severity of an incident with this scope, if the measure raises it.
     #[doc(hidden)]
     pub fn severity(self, scope: &IncidentScope) -> Option<Severity> {
@@ -85,10 +110,7 @@ impl fmt::Display for Measurement {
                 one_path_of,
                 source_port,
             } => {
-                match permille {
-                    ..10 => write!(f, "loses 0.{} % of pings", permille.max(1))?,
-                    _ => write!(f, "loses {} % of pings", (permille + 5) / 10)?,
-                }
+                write!(f, "loses {} of pings", percent(permille))?;
                 if let Some(paths) = one_path_of {
                     write!(f, " on only one of {paths} paths")?;
                 }

@@ -145,6 +145,7 @@ impl Locale {
             (IncidentKind::Service, Some(service)) if !is_single => format!("without {service}"),
             (IncidentKind::Down | IncidentKind::Service, _) => "down".to_owned(),
             (IncidentKind::Zombie, _) => "alive but not serving".to_owned(),
+            (IncidentKind::Loss, _) if incident.is_of_requests => "failing requests".to_owned(),
             (IncidentKind::Loss, _) => "losing pings".to_owned(),
             (IncidentKind::Mtu, _) => "dropping large packets".to_owned(),
             (
@@ -205,7 +206,10 @@ impl Locale {
             .measurement
             .filter(|_| headline.scope != IncidentScope::Other)
         {
-            Some(loss @ Measurement::Loss { .. }) => format!("{scope} {loss}, {time}{among}"),
+            Some(loss @ Measurement::Loss { .. }) => format!(
+                "{scope} {}, {time}{among}",
+                loss.text(incident.is_of_requests)
+            ),
             Some(measured) => format!("{scope}: {measured}, {time}{among}"),
             None if cause.is_empty() => {
                 format!("{scope}: {hosts}{symptom} {time}")

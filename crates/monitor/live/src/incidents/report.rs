@@ -151,7 +151,9 @@ impl From<&Incident> for IncidentReport {
             summary: incident.summary.clone(),
             cause: headline.lasting_cause().to_owned(),
             tally: headline.tally.clone(),
-            measurement: incident.measurement.map(|measured| measured.to_string()),
+            measurement: incident
+                .measurement
+                .map(|measured| measured.text(incident.is_of_requests)),
             url: headline.url.clone(),
             labels: headline.labels.clone(),
             since: rfc3339(headline.since),

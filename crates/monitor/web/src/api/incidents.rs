@@ -264,7 +264,7 @@ fn gray_failure(reading: &TargetReading<'_>) -> Option<String> {
     let texts: Vec<_> = [loss, mtu, slow]
         .iter()
         .flatten()
-        .map(ToString::to_string)
+        .map(|own| own.text(Measurement::counts_requests(reading.class.probe)))
         .collect();
     (reading.verdict.state() == State::Up && !texts.is_empty()).then(|| texts.join("; "))
 }

@@ -331,6 +331,22 @@ fn heavy_loss_of_a_part_of_a_site_is_not_diluted() {
 }
 
 #[test]
+fn web_servers_fail_requests_under_the_usual_labels() {
+    for (probe, words) in [
+        (Probe::Http, ["fails", "requests,"]),
+        (Probe::Tls, ["fails", "requests,"]),
+        (Probe::Tcp, ["loses", "pings,"]),
+    ] {
+        let incident = Monitor::new(probe, 1, 0)
+            .pass(2 * MINUTE, Fault::Rack(25))
+            .incident();
+        let summary: Vec<_> = incident.summary.split(' ').collect();
+        assert_eq!([summary[1], summary[5]], words, "{summary:?}");
+        assert!(incident.headline.cause.ends_with("% of pings"));
+    }
+}
+
+#[test]
 fn steady_loss_of_a_rack_is_one_warning_that_outlasts_a_restart() {
     for seed in 0..3 {
         let (mut monitor, fault) = (Monitor::new(Probe::Heartprobe, 1, seed), Fault::Rack(3));

@@ -49,6 +49,10 @@ pub(super) fn choose(
         (IncidentKind::Service, _) => {
             "The hosts are alive. Check the last deployment of this service, and what it depends on. The log of an agent says why its check fails."
         }
+        (IncidentKind::Loss, _) if incident.is_of_requests => {
+            "Some requests fail or time out. Read the servers' logs, and check their load, their backends and their last \
+             deployment. Suspect the network if pings to the same site are lost too."
+        }
         (IncidentKind::Loss, _) => {
             "The hosts are alive. Check the error and drop counters of the links that lead to them, and whether one is congested or has a rate limit."
         }
@@ -347,6 +351,17 @@ mod tests {
             let step = step(|incident| incident.headline.kind = kind, &[(probe, cause)]);
             assert!(step.contains(expected), "{step}");
             assert_eq!(step.contains("agent"), expected.contains("agent"), "{step}");
+        }
+    }
+
+    #[test]
+    fn failed_requests_point_to_the_servers_and_lost_pings_to_the_links() {
+        for (is_of_requests, expected) in [(true, "servers' logs"), (false, "links")] {
+            let step = step(
+                |it| (it.headline.kind, it.is_of_requests) = (IncidentKind::Loss, is_of_requests),
+                &[],
+            );
+            assert!(step.contains(expected), "{step}");
         }
     }
 
