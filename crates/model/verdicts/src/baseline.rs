@@ -174,6 +174,11 @@ impl RttBaseline {
         self.evidence > 0
     }
 
+    /// Returns whether the target is still slow, but more than halfway to its recovery.
+    pub const fn is_fading(self) -> bool {
+        self.slow_for > 0 && self.evidence < SLOW_SAMPLES / 2
+    }
+
     /// Returns whether the target is slow, and shows no sign of recovery.
     pub const fn is_fully_raised(self) -> bool {
         self.evidence >= SLOW_SAMPLES

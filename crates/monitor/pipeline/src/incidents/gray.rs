@@ -264,9 +264,14 @@ impl GrayFailures {
             });
             let condition = of_loss.or(match (reading.mtu(), slowness) {
                 (MtuStatus::Limited(_), _) => Some(symptom(IncidentKind::Mtu)),
-                (_, Slowness::Slow) => Some(symptom(IncidentKind::Slow)),
+                // A delay that fades keeps its incident, but opens no new one.
+                (_, Slowness::Slow) if !reading.baseline().is_fading() => {
+                    Some(symptom(IncidentKind::Slow))
+                }
                 (MtuStatus::Suspect, _) => Some(HostCondition::Suspect(IncidentKind::Mtu)),
-                (_, Slowness::Rising) => Some(HostCondition::Suspect(IncidentKind::Slow)),
+                (_, Slowness::Slow | Slowness::Rising) => {
+                    Some(HostCondition::Suspect(IncidentKind::Slow))
+                }
                 (MtuStatus::Fine, Slowness::Usual) => None,
             });
             self.conditions
