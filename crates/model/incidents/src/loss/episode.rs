@@ -13,6 +13,9 @@ const MANY_HOSTS: usize = 10;
 /// A time for a change is plausible if its log-likelihood is within this of the best one.
 const PLAUSIBLE: f64 = 5.0;
 
+/// Less loss than this is the background of a healthy link.
+const CLEAN: f64 = 0.01;
+
 fn lost_by_age(histories: &[u64]) -> Vec<u32> {
     let at_age = |age| {
         histories
@@ -60,6 +63,42 @@ pub fn age_of(edge: Edge, histories: &[u64], interval: Duration) -> Option<Durat
     (is_clear && error <= Timing::MAX_ERROR).then(|| interval * likeliest as u32)
 }
 
+fn mean_rate(lost: &[u32], hosts: usize) -> f64 {
+    f64::from(lost.iter().sum::<u32>()) / (hosts * lost.len()) as f64
+}
+
+/// Returns the age with the highest gain, if that is above `needed`.
+fn likeliest(
+    ages: impl Iterator<Item = usize>,
+    needed: f64,
+    gain: impl Fn(usize) -> f64,
+) -> Option<usize> {
+    let gains = ages
+        .map(|age| (gain(age), age))
+        .filter(|own| own.0 > needed);
+    Some(gains.max_by(|one, other| one.0.total_cmp(&other.0))?.1)
+}
+
+/// Returns how many of the newest intervals follow a repair.
+fn since_repair(lost: &[u32], hosts: usize) -> Option<usize> {
+    let before = |age: usize| &lost[age..age + RECENT as usize];
+    let gain = |age| contrast(before(age), &lost[..age + RECENT as usize], hosts);
+    let ages = (1..RECENT as usize).filter(|&age| {
+        mean_rate(&lost[..age], hosts) < CLEAN.min(mean_rate(before(age), hosts) / 5.0)
+    });
+    likeliest(ages, PLAUSIBLE, gain)
+}
+
+/// Returns the new rate of loss that has just tripled.
+fn rate_since_rise(lost: &[u32], hosts: usize) -> Option<f64> {
+    let gain = |age| contrast(&lost[..age], lost, hosts);
+    let age = likeliest(BLIP + 1..lost.len() - BLIP, 2.0 * PLAUSIBLE, gain)?;
+    let [now, before] = [&lost[..age - 1], &lost[age..]].map(|ages| mean_rate(ages, hosts));
+    let is_high = |count: &&u32| f64::from(**count) > 2.5 * before * hosts as f64;
+    let lasts = lost[..age].iter().filter(is_high).count() > BLIP;
+    (hosts >= MANY_HOSTS && lasts && before > CLEAN && now > 3.0 * before).then_some(now)
+}
+
 /// Returns the fraction of pings that hosts lost during their loss, which may be shorter than their history; `None` if it was only
 /// a short interruption.
 pub fn episode_rate(histories: &[u64]) -> Option<f64> {
@@ -73,6 +112,10 @@ pub fn episode_rate(histories: &[u64]) -> Option<f64> {
     if let Some(rate) = gaps::rate(&all, histories.len() as u32) {
         return Some(rate);
     }
+    if ages == RECENT {
+        // Few recent pings are left of repaired loss, and they would set its final figure.
+        all.drain(..since_repair(&all, histories.len()).unwrap_or(0));
+    }
     let mut sorted = all[..ages as usize].to_vec();
     sorted.sort_unstable_by(|one, other| other.cmp(one));
     let cap = Some(2 * sorted[BLIP]).filter(|&cap| cap > 0)?;
@@ -80,6 +123,9 @@ pub fn episode_rate(histories: &[u64]) -> Option<f64> {
         *count = cap.min(*count);
     }
     let (lost, hosts) = (&all[..ages as usize], histories.len() as u32);
+    if let Some(rate) = rate_since_rise(lost, histories.len()) {
+        return Some(rate);
+    }
     let counts = |ages: &[u32]| (ages.iter().sum::<u32>(), hosts * ages.len() as u32);
     let gain = |ages: &&[u32]| {
         let (lost, pings) = counts(ages);
