@@ -1,5 +1,7 @@
 //! Slow and lossy days in virtual time, from the results of pings to the sentences of incidents.
 
+mod contract;
+
 use std::{collections::VecDeque, net::Ipv4Addr};
 
 use heartprobe_fleet::{LabelSets, Name, Probe, Target, mix};
@@ -37,6 +39,7 @@ enum Fault {
 
 struct Monitor {
     live: Live,
+    unwatched: Unwatched,
     gray: GrayFailures,
     tracker: Tracker,
     settings: IncidentSettings,
@@ -70,13 +73,10 @@ fn fleet(probe: Probe) -> Arc<Fleet> {
 }
 
 fn live(fleet: Arc<Fleet>, paths: u8) -> Live {
-    let live = Live::new(
-        Table::in_memory(HOSTS).unwrap().into(),
-        HOSTS as usize,
-        paths,
-    );
+    let hosts = fleet.len();
+    let live = Live::new(Table::in_memory(hosts as u32).unwrap().into(), hosts, paths);
     live.fleet.store(fleet);
-    for host in (0..HOSTS).map(TargetIndex) {
+    for host in (0..hosts as u32).map(TargetIndex) {
         live.published
             .verdicts
             .set(host, Verdict::new(State::Up, &Cause::Beats, Moment(0)));
@@ -94,13 +94,20 @@ fn locale() -> Locale {
 impl Monitor {
     /// Returns a monitor that has seen a healthy fleet until 00:06:20.
     fn new(probe: Probe, paths: u8, seed: u64) -> Self {
+        let mut monitor = Self::of_fleet(fleet(probe), paths, seed);
+        monitor.pass(6 * MINUTE + 20, Fault::None);
+        monitor
+    }
+
+    fn of_fleet(fleet: Arc<Fleet>, paths: u8, seed: u64) -> Self {
         let mut settings = IncidentSettings {
             topology: vec!["site".into(), "rack".into()],
             ..IncidentSettings::default()
         };
         settings.slow.rise = Some(Duration::from_millis(20));
-        let mut monitor = Self {
-            live: live(fleet(probe), paths),
+        Self {
+            live: live(fleet, paths),
+            unwatched: Unwatched::new(MonitorMetrics::new().into(), None),
             gray: GrayFailures::default(),
             tracker: Tracker::new(locale(), None, VecDeque::new()),
             settings,
@@ -109,9 +116,7 @@ impl Monitor {
             started: Instant::now(),
             seconds: 0,
             opened: Vec::new(),
-        };
-        monitor.pass(6 * MINUTE + 20, Fault::None);
-        monitor
+        }
     }
 
     fn ping(&self, host: u32, fault: Fault) {
@@ -145,26 +150,29 @@ impl Monitor {
     }
 
     fn pass(&mut self, seconds: u64, fault: Fault) -> &mut Self {
-        let unwatched = Unwatched::new(MonitorMetrics::new().into(), None);
         for _ in 0..seconds / 5 {
             self.seconds += 5;
             (0..HOSTS).for_each(|host| self.ping(host, fault));
-            let (uptime, time) = (Duration::from_secs(self.seconds), self.seconds * 1_000);
-            let (live, settings) = (&self.live, &self.settings);
-            let overview = live.overview();
-            self.gray
-                .refresh(live, &overview, settings, self.started + uptime, time);
-            let changes = self.tracker.step(&Step {
-                view: &LiveView::new(overview, live, &self.gray, &unwatched, time, uptime),
-                settings,
-                now: Moment(time * 1_000_000),
-                time,
-                role: Role::Alone,
-                peers: &[],
-            });
-            self.opened.extend(changes.opened);
+            self.step();
         }
         self
+    }
+
+    fn step(&mut self) {
+        let (uptime, time) = (Duration::from_secs(self.seconds), self.seconds * 1_000);
+        let (live, settings) = (&self.live, &self.settings);
+        let overview = live.overview();
+        self.gray
+            .refresh(live, &overview, settings, self.started + uptime, time);
+        let changes = self.tracker.step(&Step {
+            view: &LiveView::new(overview, live, &self.gray, &self.unwatched, time, uptime),
+            settings,
+            now: Moment(time * 1_000_000),
+            time,
+            role: Role::Alone,
+            peers: &[],
+        });
+        self.opened.extend(changes.opened);
     }
 
     fn restart(&mut self, has_crashed: bool) -> &mut Self {
