@@ -254,15 +254,17 @@ impl Sessions {
 
     /// Stores the new state of a service. Only for the prober.
     pub fn set_state(&self, service: ServiceIndex, state: State) {
-        let entry = &self.entries[service];
-        if [self.state(service), state] == [State::Unknown, State::Dead] {
-            let was_ambiguous = entry.ambiguous_until.load(Relaxed) != 0;
-            entry.died_with_namesake.store(was_ambiguous, Relaxed);
-        }
-        entry.state.store(state as u8, Relaxed);
+        self.entries[service].state.store(state as u8, Relaxed);
     }
 
-    /// Returns whether a service was `unknown` beside a namesake's beats, and died when they stopped.
+    /// Sets [`Self::died_with_namesake`]. Only for the prober.
+    pub fn set_died_with_namesake(&self, service: ServiceIndex) {
+        self.entries[service]
+            .died_with_namesake
+            .store(true, Relaxed);
+    }
+
+    /// Returns whether a service has been dead after the beats of a namesake had stopped.
     pub fn died_with_namesake(&self, service: ServiceIndex) -> bool {
         self.entries[service].died_with_namesake.load(Relaxed)
     }

@@ -378,7 +378,7 @@ groups:\n{groups}"
         let agent = Service::of("sql-1", "agent")
             .from("198.19.0.1")
             .start(&net.fleet);
-        let daemon = Daemon::run_in(files, &net.monitor, &config);
+        let mut daemon = Daemon::run_in(files, &net.monitor, &config);
         daemon.until("the second entry is unknown", WITHIN, |scrape| {
             scrape.sum("heartprobe_services", &[("state", "unknown")]) == 1
         });
@@ -387,6 +387,12 @@ groups:\n{groups}"
             if action == "start\n" {
                 agent.stop();
             } else {
+                // The monitor restarts during the second outage.
+                if expected.contains("end") {
+                    thread::sleep(Duration::from_secs(2));
+                    daemon = daemon.restart(Signal::TERM);
+                    thread::sleep(Duration::from_secs(5));
+                }
                 agent.resume();
             }
             expected += action;

@@ -1,5 +1,6 @@
 //! When a lone monitor replaces the verdicts of its last run.
 
+use heartprobe_os::clock;
 use heartprobe_time::Moment;
 use heartprobe_verdicts::{cause::Cause, verdict::State};
 use probe_common::index::TargetIndex;
@@ -26,6 +27,7 @@ impl Publisher {
                 restored == State::Zombie && self.has_restored_service(target)
             }
             _ if restored == State::Zombie && self.has_fallen_silent(number, cause) => false,
+            _ if opinion == State::Unknown && self.may_have_namesakes_beats(number) => false,
             _ => outweighs(restored, opinion, cause),
         };
         if !stays {
@@ -53,6 +55,23 @@ impl Publisher {
             cause,
             Cause::Missed(_) | Cause::Rejected(..) | Cause::NoNeighbour(_)
         )
+    }
+
+    /// Returns whether a service, or a host without pings, is `unknown` because heartbeats arrive
+    /// that may be its own. That replaces `dead` within one run too.
+    fn may_have_namesakes_beats(&self, number: TargetOrService) -> bool {
+        let sessions = &self.live.observed.sessions;
+        let is_ambiguous = |service| sessions.is_ambiguous(service, clock::monotonic());
+        match number {
+            TargetOrService::Service(service) => is_ambiguous(service),
+            TargetOrService::Target(host) => {
+                self.class_of(number).is_some_and(|class| !class.pinged)
+                    && self
+                        .fleet
+                        .services_of(host)
+                        .any(|(own, _)| is_ambiguous(own))
+            }
+        }
     }
 
     fn has_restored_service(&self, target: TargetIndex) -> bool {

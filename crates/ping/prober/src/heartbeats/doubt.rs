@@ -102,6 +102,17 @@ impl Heartbeats {
         }
     }
 
+    /// Returns whether a namesake has sent beats of this service, and is no longer up.
+    pub(super) fn has_stopped_namesake(&self, number: ServiceIndex, sessions: &Sessions) -> bool {
+        self.get(number).is_some_and(|known| {
+            self.sources.namesakes(known.name).any(|other| {
+                other != number
+                    && matches!(sessions.state(other), State::Critical | State::Dead)
+                    && sessions.memory(other).is_some()
+            })
+        })
+    }
+
     /// Returns whether beats are arriving at `now` that may be this service's own.
     pub(crate) fn is_in_doubt(
         &self,

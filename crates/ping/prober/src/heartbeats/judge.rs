@@ -97,6 +97,9 @@ impl Heartbeats {
                 .sessions
                 .set_ambiguous(service, now + DOUBT_REPORTED);
         }
+        if after == State::Dead && self.has_stopped_namesake(service, &observed.sessions) {
+            observed.sessions.set_died_with_namesake(service);
+        }
         let is_silent = after == State::Dead && before != State::Dead && !has_failed;
         if is_silent && !is_checked {
             after = before;
