@@ -3,7 +3,7 @@
 //! The series have a sample each minute, which is Prometheus' default. A range of a week has steps of
 //! ten minutes.
 
-use std::{fs, process::Command};
+use std::{fs, ops::Range, process::Command};
 
 use heartprobe_tests::{
     grafana::{self, list},
@@ -286,4 +286,78 @@ fn zooming_into_an_outage_keeps_the_dead_host() {
         ];
         assert_sums(&input.collect::<Vec<_>>(), &cases);
     }
+}
+
+/// Returns the counters of scheduled pings for some hosts.
+fn pings(hosts: Range<u32>, all: &str, missed: &str) -> Vec<Value> {
+    let counters = |host| {
+        [
+            of_host("scheduled_pings_total", host, all),
+            of_host("scheduled_pings_missed_total", host, missed),
+        ]
+    };
+    hosts.flat_map(counters).collect()
+}
+
+fn loss_in_last_hour() -> String {
+    query("group", "Loss by host", "10m").replace("6h", "1h")
+}
+
+#[test]
+fn dead_host_keeps_its_line_after_a_restart_of_the_monitor() {
+    require_programs!("promtool");
+    // Host 30 dies in minute 70, and the monitor restarts in minute 90.
+    let all = "0+100x89 0+100x35";
+    let input = [
+        pings(0..30, all, "0+1x89 0+1x35"),
+        pings(30..31, all, "0x69 0+100x19 0+100x35"),
+    ];
+    assert_sums(&input.concat(), &[(loss_in_last_hour(), 1.19)]);
+}
+
+#[test]
+fn cut_off_hosts_leave_their_places_to_hosts_with_a_line() {
+    require_programs!("promtool");
+    for missed in ["0x125", "0+1x125"] {
+        let input = [
+            pings(10..40, "0+100x30 3000x95", "3x125"),
+            pings(40..70, "0+100x125", missed),
+        ];
+        let lines = format!("count({})", loss_in_last_hour());
+        assert_sums(&input.concat(), &[(lines, 20.0)]);
+    }
+}
+
+#[test]
+fn unknown_hides_no_failure_and_up_hides_no_unknown() {
+    require_programs!("promtool");
+    // One monitor has the host as pending, up or dead. The other two have it as unknown.
+    for (state, shown) in [(0, 6.0), (1, 6.0), (4, 4.0)] {
+        let mut input = vec![
+            of_host("state", 0, &format!("{state}x125")),
+            of_host("missed", 0, "9x125"),
+        ];
+        input.extend(["a", "b"].map(|monitor| {
+            json!({"series": format!(r#"heartprobe_target_state{{job="j", instance="{monitor}", group="web", target="0"}}"#), "values": "6x125"})
+        }));
+        assert_sums(
+            &input,
+            &[(nth_query("fleet", "Newest outages", 1, "1m"), shown)],
+        );
+    }
+}
+
+#[test]
+fn old_outages_leave_room_for_hosts_without_a_down_time() {
+    require_programs!("promtool");
+    // A critical host, and a dead one of a 0.7.0 monitor.
+    let mut input = vec![
+        of_host("missed", 100, "2x125"),
+        of_host("missed", 101, "60x125"),
+    ];
+    for metric in ["missed", "down_seconds"] {
+        input.extend((0..100).map(|host| of_host(metric, host, "86400x125")));
+    }
+    let missed = query("fleet", "Newest outages", "1m");
+    assert_sums(&input, &[(format!("({missed}) < 86400"), 62.0)]);
 }

@@ -66,12 +66,13 @@ impl Hosts {
     /// Returns the hosts without a reply in the [`WHOLE_RANGE`], each with its number of earlier
     /// replies. It reads only the ends of the range, so its cost does not grow with the length.
     fn silent(self) -> String {
-        let [before, after] = [" @ end() offset $__range", " @ end()"].map(|moment| {
+        let [before, after] = RANGE_ENDS.map(|moment| {
             let [all, missed] = ["scheduled_pings_total", "scheduled_pings_missed_total"]
                 .map(|metric| self.during(moment).samples(metric));
             format!("({all} - {missed})")
         });
-        format!("({after} == {before} or {after} == 0)")
+        // A restart of the monitor also sets the replies of a dead host to 0.
+        format!("({after} == {before} or ({after} == 0 unless {before} > 0))")
     }
 
     /// Ranks hosts by their delay in the [`WHOLE_RANGE`].
@@ -82,15 +83,16 @@ impl Hosts {
 
     /// Ranks hosts by their missed pings in the [`WHOLE_RANGE`]. Empty addresses and old outages
     /// would take all places. So of the silent hosts, only those that answered longest come first,
-    /// and the rest come just before the hosts without loss.
+    /// and the rest come just before the hosts without loss. Cut-off hosts, whose counters stand
+    /// still, have no line and get no place.
     pub fn loss_rank(self) -> String {
-        let missed = self
-            .during(WHOLE_RANGE)
-            .samples("scheduled_pings_missed_total");
+        let missed = |window| self.during(window).samples("scheduled_pings_missed_total");
+        let ([before, after], missed) = (RANGE_ENDS.map(missed), missed(WHOLE_RANGE));
         let (silent, places) = (self.silent(), MAX_LINES / 2);
+        let dead = format!("({silent} unless {after} == {before})");
         format!(
-            "1e9 + topk({places}, max by (group, target) ({silent} > 0)) \
-             or 1e-9 + 0 * {silent} or rate({missed})"
+            "1e9 + topk({places}, max by (group, target) ({dead} > 0)) \
+             or 1e-9 + 0 * {dead} or (rate({missed}) unless {silent})"
         )
     }
 
@@ -106,6 +108,9 @@ impl Hosts {
 
 /// The whole range of a dashboard, which is the same window at every step.
 pub const WHOLE_RANGE: &str = "[$__range] @ end()";
+
+/// The first and the last moment of the [`WHOLE_RANGE`].
+const RANGE_ENDS: [&str; 2] = [" @ end() offset $__range", " @ end()"];
 
 /// Returns the lines that rank highest over the [`WHOLE_RANGE`]. A plain `topk` would choose again
 /// at each step. Each monitor has its own line, or the farthest would hide a change of the others.

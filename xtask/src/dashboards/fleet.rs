@@ -54,8 +54,9 @@ fn now() -> [Panel; 6] {
 fn hosts() -> [Panel; 4] {
     let down = "max by (group, target) (heartprobe_target_down_seconds)";
     let missed = "max by (group, target) (heartprobe_target_missed > 1)";
-    // Hosts that are not dead yet, and those of monitors up to 0.7.0, fill the remaining rows.
-    let listed = format!("bottomk(100, {down} or 1e9 + {missed})");
+    // Hosts that are not dead yet, and those of monitors up to 0.7.0, have no down time. Their
+    // missed pings stand in for it.
+    let listed = format!("bottomk(100, {down} or {missed})");
     let column = |figure: &str| format!("{figure} and {listed}");
     [
         states("Hosts that are not up", "The highest number of hosts in each state except up.").query(

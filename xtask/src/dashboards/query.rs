@@ -43,9 +43,10 @@ pub fn total(series: &str) -> String {
     format!("sum({})", per_cluster("group", &per_group))
 }
 
-/// Returns the worst state that any monitor reports, but `unknown` (6) only if none has a verdict.
+/// Returns the worst state that any monitor reports. `unknown` (6) is worse only than `pending`
+/// and `up`.
 pub fn worst_state(labels: &str, series: &str) -> String {
-    format!("(max by ({labels}) ({series} != 6) or max by ({labels}) ({series}))")
+    format!("(max by ({labels}) ({series} > 1 != 6) or max by ({labels}) ({series}))")
 }
 
 /// Adds up a metric like [`total`], for each state.
