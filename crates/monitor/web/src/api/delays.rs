@@ -1,6 +1,6 @@
 //! The delay and loss of each group, and the slowest and lossiest targets.
 
-use std::{sync::Arc, time::Instant};
+use std::{collections::BTreeMap, sync::Arc, time::Instant};
 
 use axum::{
     Router,
@@ -9,6 +9,7 @@ use axum::{
     response::Response,
     routing::get,
 };
+use heartprobe_fleet::{Fleet, Target};
 use heartprobe_http::problem::Problem;
 use heartprobe_live::overview::Overview;
 use heartprobe_os::threads;
@@ -34,8 +35,8 @@ const SPARKLINE: usize = 60;
 pub struct DelayReport {
     /// How many targets are selected, in any state.
     pub targets: u64,
-    /// The figures of all groups together. For a zone, HTTP and TLS targets count in delay and
-    /// loss only if it has nothing else.
+    /// The figures of all groups together. If zones are selected, HTTP and TLS targets count in
+    /// delay and loss only where their zone has nothing else.
     pub total: DelayFigures,
     /// The groups that have a measured target, in the order of the configuration.
     pub groups: Vec<GroupDelays>,
@@ -121,6 +122,45 @@ impl Samples {
     }
 }
 
+/// The samples of a zone.
+#[derive(Default)]
+struct Zone {
+    /// Present if any target measures the network, even one in maintenance.
+    network: Option<Samples>,
+    servers: Samples,
+}
+
+/// The samples of each selected zone, by its labels.
+#[derive(Default)]
+struct Zones<'a>(BTreeMap<Vec<(&'a str, &'a str)>, Zone>);
+
+impl<'a> Zones<'a> {
+    fn samples_of(
+        &mut self,
+        fleet: &'a Fleet,
+        target: &'a Target,
+        levels: &'a [String],
+    ) -> &mut Samples {
+        let labels = fleet.zone_of(target, levels);
+        // Outside of any zone, all targets count.
+        let is_server = !labels.is_empty() && fleet.class_of(target).probe.measures_server();
+        let zone = self.0.entry(labels).or_default();
+        if is_server {
+            &mut zone.servers
+        } else {
+            zone.network.get_or_insert_default()
+        }
+    }
+
+    fn total(self) -> Samples {
+        let mut total = Samples::default();
+        for zone in self.0.into_values() {
+            total.merge(zone.network.unwrap_or(zone.servers));
+        }
+        total
+    }
+}
+
 /// The targets with the highest values above 0, the highest first.
 #[derive(Default)]
 struct Worst(Vec<(f64, TargetIndex)>);
@@ -183,8 +223,11 @@ fn scan(overview: &Overview<'_>, filter: &DelayFilter) -> Result<DelayReport, Pr
     let (mut slowest, mut lossiest) = (Worst::default(), Worst::default());
     let topology = &overview.own.live.incidents.settings.load_full().topology;
     let is_level = |level: &String| labels.as_ref().is_some_and(|own| own.uses_label(level));
-    let is_zone = matcher.group.is_none() && topology.iter().any(is_level);
-    let mut network: Option<Samples> = None;
+    let finest = topology.iter().rposition(is_level);
+    let levels = finest
+        .filter(|_| matcher.group.is_none())
+        .map(|finest| &topology[..=finest]);
+    let mut zones = Zones::default();
     for (index, target) in fleet.iter() {
         // An error, because other clients must not get the result of half a pass.
         if threads::is_abandoned() {
@@ -194,14 +237,17 @@ fn scan(overview: &Overview<'_>, filter: &DelayFilter) -> Result<DelayReport, Pr
             continue;
         }
         targets += 1;
+        let class = fleet.class_of(target);
+        let zone = levels
+            .filter(|_| class.pinged)
+            .map(|levels| zones.samples_of(fleet, target, levels));
         if !overview.maintenance.contains_key(&index)
             && let Some(reading) = overview.reading(index)
         {
             let (rtt, loss) = (measures::rtt(&reading), measures::loss(&reading));
-            let class = fleet.class_of(target);
             groups[class.group as usize].add(rtt, loss);
-            if is_zone && class.pinged && !class.probe.measures_server() {
-                network.get_or_insert_default().add(rtt, loss);
+            if let Some(zone) = zone {
+                zone.add(rtt, loss);
             }
             slowest.add(index, rtt);
             lossiest.add(index, loss);
@@ -220,7 +266,7 @@ fn scan(overview: &Overview<'_>, filter: &DelayFilter) -> Result<DelayReport, Pr
         targets,
         total: DelayFigures {
             answering: total.rtts.len() as u64,
-            ..network.unwrap_or(total).figures()
+            ..levels.map_or(total, |_| zones.total()).figures()
         },
         groups,
         slowest: slowest.describe(overview, |target| &mut target.rtt_seconds),

@@ -158,8 +158,8 @@ fn map_has_a_step_for_each_host() {
     assert_eq!(json(&server, "states")["groups"][0].get("heat"), None);
 }
 
-#[test]
-fn web_servers_count_only_in_a_zone_without_pings() {
+/// Rack 0 has a pinged host and a web server. Rack 1 has only a web server.
+fn with_web_servers() -> Server {
     let server = pinged(&[vec![20], vec![0, 150], vec![0, 150]]);
     let live = &server.exporter.live;
     let mut settings = (**live.incidents.settings.load()).clone();
@@ -174,9 +174,28 @@ fn web_servers_count_only_in_a_zone_without_pings() {
         fleet.targets[host].as_mut().unwrap().class.0 = 1;
     }
     live.fleet.store(fleet.into());
+    server
+}
+
+#[test]
+fn web_servers_do_not_replace_pinged_hosts_in_maintenance() {
+    let server = with_web_servers();
+    let live = &server.exporter.live;
+    let fleet = live.fleet.load_full();
+    let name = fleet.target(TargetIndex(0)).unwrap().label().to_string();
+    live.maintenance.add(maintenance_of(&name));
+    let total = &json(&server, "delays?label=rack=0")["total"];
+    let shown = ["answering", "rtt_p99_seconds", "loss"].map(|name| &total[name]);
+    assert_eq!(json!(shown), json!([1, null, null]));
+}
+
+#[test]
+fn web_servers_count_only_in_a_zone_without_pings() {
+    let server = with_web_servers();
     for (filter, answering, p99, loss) in [
         ("label=rack=0", 2, 0.02, 0.0),
         ("label=rack=1", 1, 0.15, 0.5),
+        ("label=rack!=2", 3, 0.15, 0.25),
         ("label=rack=0&group=web", 2, 0.15, 0.25),
     ] {
         let total = &json(&server, &format!("delays?{filter}"))["total"];
