@@ -180,7 +180,12 @@ fn is_selected(
                 }),
                 // A large incident names only its first members, so its zones decide.
                 known if known < incident.peak as usize => {
-                    scopes.keys().any(|scope| scope.iter().all(has_label))
+                    let is_shared =
+                        |name| name != "group" && incident.headline.labels.contains_key(name);
+                    let has_zone = scopes.keys().any(|scope| is_shared(scope[0].0));
+                    scopes.keys().any(|scope| {
+                        !(has_zone && scope[0].0 == "group") && scope.iter().all(has_label)
+                    }) || members.any(|target| selects(query, fleet, target))
                 }
                 _ => members.any(|target| selects(query, fleet, target)),
             }
