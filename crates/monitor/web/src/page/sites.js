@@ -170,7 +170,7 @@ function moment({ steps }, { step_seconds: seconds, until }) {
         return element('span', {}, marked ? `nothing recorded at ${wallTime(marked).slice(-5)}` : 'nothing recorded');
     }
     const time = wallTime(Date.parse(step.time)).replace(wallTime(Date.parse(until)).slice(0, 11), '');
-    const delay = element('b', {}, step.rtt_seconds ? recordedMillis(step.rtt_seconds[2]) : step.maintenance ? 'maintenance' : 'no reply');
+    const delay = element('b', {}, step.rtt_seconds ? recordedMillis(step.rtt_seconds[2]) : step.maintenance && !step.down ? 'maintenance' : 'no reply');
     // Loss leaves out the hosts that are down.
     const down = step.down > 0 ? `, ${lossText(step.down)} down` : '';
     return element('span', {}, delay, step.loss === null ? '' : `, ${lossText(step.loss)} loss`, down, ` ${seconds > 60 ? 'from' : 'at'} ${time}`);

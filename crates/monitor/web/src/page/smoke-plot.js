@@ -320,7 +320,7 @@ function followPointer(drawn, { since, until, left, width }, { show, zoom }) {
  */
 function describe({ from, rtt_seconds: rtt, loss, down, maintenance }) {
     const parts = [
-        rtt ? `median ${recordedMillis(rtt[2])}, 90 % between ${millis(rtt[0])} and ${recordedMillis(rtt[4])}` : !maintenance && 'no reply',
+        rtt ? `median ${recordedMillis(rtt[2])}, 90 % between ${millis(rtt[0])} and ${recordedMillis(rtt[4])}` : (!maintenance || down > 0) && 'no reply',
         loss !== null && `loss ${percent(loss)}`,
         down > 0 && `down ${percent(down)}`,
         maintenance && 'maintenance',
