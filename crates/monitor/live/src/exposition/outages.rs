@@ -50,8 +50,12 @@ pub(super) fn write_down_times(text: &mut Text<'_>, overview: &Overview<'_>) -> 
             .is_some_and(|host| is_cut_off(overview, host)),
         _ => false,
     });
-    // The keys are cached because verdicts can change during the sort.
-    hosts.sort_by_cached_key(|&host| Reverse(own.verdict(host).since()));
-    hosts.truncate(MAX_DOWN_TIMES);
+    if hosts.len() > MAX_DOWN_TIMES {
+        // The times are copied because verdicts can change during the selection.
+        let with_time = |host| (Reverse(own.verdict(host).since()), host);
+        let mut outages: Vec<_> = hosts.into_iter().map(with_time).collect();
+        let (newest, ..) = outages.select_nth_unstable(MAX_DOWN_TIMES);
+        hosts = newest.iter().map(|&(_, host)| host).collect();
+    }
     write_family(text, own, &DOWN_TIME, Some(&union(&[&hosts])))
 }
