@@ -12,6 +12,9 @@ pub(crate) const JUDGE_DELAY: Duration = Duration::from_millis(32);
 /// The same for pings that change no opinion, and are only counted. It covers the longest tick of the schedule.
 pub(crate) const COUNT_DELAY: Duration = Duration::from_millis(100);
 
+/// Retries that are due within this time are sent together. Otherwise each would wake the loop.
+pub(crate) const BATCHING: Duration = Duration::from_millis(2);
+
 /// The longest time between two turns. The loop must show that it is alive, even if there is nothing to do.
 pub(crate) const IDLE: Duration = Duration::from_millis(200);
 

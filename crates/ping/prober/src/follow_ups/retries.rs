@@ -28,10 +28,7 @@ use heartprobe_verdicts::verdict::State;
 use probe_common::{index::TargetIndex, row::Row};
 
 use super::subnets::{Extra, LossySubnets, Subnet};
-use crate::context::Context;
-
-/// Retries that are due within this time are sent together. Otherwise each would wake the loop.
-const BATCHING: Duration = Duration::from_millis(2);
+use crate::{context::Context, timing::BATCHING};
 
 /// The longest time that a retry waits for a burst, unless the budget hints at a policer.
 const MAX_WAIT: Duration = Duration::from_millis(40);

@@ -14,7 +14,10 @@ use foldhash::{HashMap, HashSet};
 use heartprobe_time::Moment;
 use probe_common::{index::TargetIndex, row::Row};
 
-use crate::context::{Context, prefetch};
+use crate::{
+    context::{Context, prefetch},
+    timing::BATCHING,
+};
 
 /// A subnet is lossy after this many losses, each by another host than the one before, with no
 /// pause of `CALM_INTERVALS` between them.
@@ -187,7 +190,7 @@ impl LossySubnets {
     pub(crate) fn next_turn(&self) -> Option<Moment> {
         self.deadlines
             .peek()
-            .map(|&Reverse((deadline, _))| deadline)
+            .map(|&Reverse((deadline, _))| deadline + BATCHING)
     }
 
     /// Forgets the subnets that are calm again.
