@@ -100,7 +100,8 @@ impl Prober {
         if answer == PingAnswer::None {
             self.ports
                 .note_unanswered(self.context.host(flight.target), flight, now);
-        } else if flight.is_trial {
+        }
+        if flight.is_trial {
             return;
         }
         let outcome = match answer {

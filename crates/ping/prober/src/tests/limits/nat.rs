@@ -78,5 +78,6 @@ fn stale_nat_costs_one_missed_ping_and_moves_no_host_to_the_sockets() {
             );
         }
         assert_eq!(site.network.pings_by_socket, 5);
+        assert_eq!(site.pings_missed(), 5);
     }
 }

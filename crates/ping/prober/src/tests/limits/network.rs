@@ -415,6 +415,11 @@ impl Site {
         )
     }
 
+    /// Returns `heartprobe_pings_missed_total`.
+    pub fn pings_missed(&self) -> u64 {
+        self.prober.context.metrics.pings.missed.get()
+    }
+
     pub fn count(&self, state: State) -> usize {
         let states = &self.network.observed.target_states;
         (0..self.hosts)
