@@ -59,6 +59,10 @@ impl Case {
         if self.is_stale && self.dead > 0 {
             return lacks_retries || is_broken || self.timing.1.is_some();
         }
+        if self.is_stale && self.paths > 1 {
+            // The last ping leaves before the second miss, which causes the escape.
+            return self.timing == (5, Some(200)) || lacks_retries && self.timing == (1, None);
+        }
         lacks_retries && self.is_sudden && self.dead + u32::from(is_broken) >= 3
     }
 
