@@ -7,7 +7,8 @@
 //! | [trial](trials) | an extra ping from the port that a target has left, so that it can return |
 //!
 //! By default, only three pings are sure to leave before a verdict. So the second one takes a path
-//! that has answered, the last one follows an escape, and both leave by a [socket](sockets).
+//! that has answered, and both it and the last one leave by a [socket](sockets). With one path, the
+//! last one always follows an escape.
 
 mod escapes;
 mod host;
@@ -111,8 +112,9 @@ impl PortChooser {
         }
         let is_last = unanswered > 0 && self.escapes.count_ping(host, reason, unanswered);
         // With confirmation or a long timeout, it leaves before the misses that cause an escape.
-        if is_last && !host.is_blind && !self.escapes.was_due_by(host.missed, class) {
-            choice.round = self.escape(host);
+        // With several paths, a port that has answered is safer: routers hash a fresh one again.
+        if is_last && self.ports.paths == 1 && host.missed == 0 && !host.is_blind {
+            choice.round = self.escape_early(host);
         }
         if self.ports.paths > 1 {
             let path;
@@ -164,12 +166,25 @@ impl PortChooser {
 
     /// Returns the round for a target whose run of missed pings has grown by `flight`.
     pub(crate) fn after_miss(&mut self, host: Host<'_>, flight: PingInFlight, now: Moment) -> u8 {
-        let round = if self.escapes.is_due_after(host, flight) {
+        let round = if self.escapes.note_miss(host, flight) {
             self.escape(host)
         } else {
             host.row.round()
         };
         self.trials.note_silence(host, now);
+        round
+    }
+
+    /// Escapes before any miss. The pongs may only be late, so repeats take no further port.
+    fn escape_early(&mut self, host: Host<'_>) -> u8 {
+        if let Some(round) = self.escapes.repeat_early(host) {
+            if host.class.retries {
+                self.trials.begin(host);
+            }
+            return round;
+        }
+        let round = self.escape(host);
+        self.escapes.note_early(host, round);
         round
     }
 

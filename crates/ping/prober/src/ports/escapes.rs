@@ -43,6 +43,15 @@ struct TargetEscapes {
     newest: u8,
     /// The pings of the current silence that count towards a verdict.
     pings: u16,
+    early: Option<EarlyEscape>,
+}
+
+/// An escape that no miss has followed yet.
+#[derive(Clone, Copy)]
+struct EarlyEscape {
+    /// The round that it left, and the one that it took.
+    rounds: [u8; 2],
+    is_repeated: bool,
 }
 
 impl Escapes {
@@ -80,23 +89,30 @@ impl Escapes {
         counts && pings == dead_after && pings >= 3
     }
 
-    /// Returns whether any of the first `missed` misses in a row causes an escape.
-    pub(super) fn was_due_by(&self, missed: u32, class: &Class) -> bool {
-        (1..=missed).any(|missed| is_due(missed, self.ports.paths, class))
+    /// Notes an escape to `round` before any miss.
+    pub(super) fn note_early(&mut self, host: Host<'_>, round: u8) {
+        self.of(host.target).early = Some(EarlyEscape {
+            rounds: [host.row.round(), round],
+            is_repeated: false,
+        });
     }
 
-    /// Returns whether a target escapes after it has missed `flight`.
-    pub(super) fn is_due_after(&self, host: Host<'_>, flight: PingInFlight) -> bool {
-        let paths = self.ports.paths;
-        if !is_due(host.missed, paths, host.class) {
-            return false;
-        }
+    /// Returns the other round of the last early escape, unless a ping has been missed since.
+    pub(super) fn repeat_early(&mut self, host: Host<'_>) -> Option<u8> {
+        let (early, current) = (self.of(host.target).early.as_mut()?, host.row.round());
+        let at = early.rounds.iter().position(|&round| round == current)?;
+        early.is_repeated = true;
+        Some(early.rounds[1 - at])
+    }
+
+    /// Notes that a target has missed `flight`, and returns whether it escapes.
+    pub(super) fn note_miss(&mut self, host: Host<'_>, flight: PingInFlight) -> bool {
+        let early = self.of(host.target).early.take();
         let current = self.ports.index(host.row.round(), 0) as u8;
-        // The last ping before the verdict may have brought the first escape forward.
-        let has_left = flight
-            .port
-            .is_some_and(|port| port / paths != current / paths);
-        !has_left || self.was_due_by(host.missed - 1, host.class)
+        // An early escape replaces this one, unless its port was used before and may be stale.
+        let has_left = early.is_some_and(|early| !early.is_repeated)
+            && flight.port.is_some_and(|port| port != current);
+        !has_left && is_due(host.missed, self.ports.paths, host.class)
     }
 
     /// Returns the round that a target with one path used longest ago, because any recent port may

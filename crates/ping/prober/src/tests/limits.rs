@@ -1,5 +1,6 @@
 //! What silent hosts cost a network with limits, and what its limits do to verdicts.
 
+mod escapes;
 mod nat;
 mod network;
 mod policer;
