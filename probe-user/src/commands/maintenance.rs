@@ -5,15 +5,12 @@ use std::{fmt, process::ExitCode};
 use clap::{Args, Subcommand};
 use heartprobe_os::program::refuse;
 use heartprobe_time::calendar::local_zone;
-use heartprobe_values::{
-    moment::in_zone,
-    table::{Alignment, write_table},
-};
+use heartprobe_values::table::{Alignment, write_table};
 use heartprobe_web::api::maintenance::{MaintenanceReport, MaintenanceRequest};
 use hyper::Method;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
-use super::api::ApiArgs;
+use super::{api::ApiArgs, period};
 
 /// Silence alerts for hosts under maintenance
 ///
@@ -58,7 +55,7 @@ enum MaintenanceCommand {
         /// What is done, for those who see it [default with --until-up: known dead]
         #[arg(long, value_name = "TEXT", required_unless_present = "until_up")]
         reason: Option<String>,
-        /// When it begins: 2h for in two hours, '2026-01-31 22:00', or as in RFC 3339 [default: now]
+        /// When it begins: 2h for in two hours, 22:00, '2026-01-31 22:00', or as in RFC 3339 [default: now]
         #[arg(long, value_name = "TIME")]
         start: Option<String>,
         /// Repeat it whenever this cron expression matches, such as '0 2 * * sun'
@@ -127,7 +124,7 @@ impl MaintenanceArgs {
                 api,
             } => {
                 let start = match start
-                    .map(|start| in_zone(&start, time_zone.as_deref()))
+                    .map(|start| period::planned_start(&start, time_zone.as_deref()))
                     .transpose()
                 {
                     Ok(start) => start,

@@ -1,11 +1,18 @@
-//! Reads `--since` and `--until`, which also take a time of day such as `03:12`.
+//! Reads `--since`, `--until` and `--start`. It only chooses the day for a time of day such as
+//! `03:12`, and leaves the parsing to [`moment`].
 
 use std::time::SystemTime;
 
-use anyhow::Context as _;
-use heartprobe_time::calendar::{self, TimeZone};
-use heartprobe_values::moment::{self, in_zone};
-use jiff::{Timestamp, civil::Time};
+use anyhow::{Context as _, ensure};
+use heartprobe_values::moment::{self, MomentError, in_zone};
+use jiff::{Timestamp, ToSpan as _, tz::TimeZone};
+
+/// Which occurrence a time of day means.
+#[derive(Clone, Copy)]
+enum Occurrence {
+    LastUntil(SystemTime),
+    FirstAfter(SystemTime),
+}
 
 /// Returns both ends of a period as the API takes them. `zone` is by default the local one.
 ///
@@ -20,7 +27,12 @@ pub fn read(
 
 /// Reads a `--since` in local time.
 pub fn start(text: &str) -> anyhow::Result<String> {
-    resolve(text, None, SystemTime::now(), None)
+    resolve(text, None, Occurrence::LastUntil(SystemTime::now()))
+}
+
+/// Reads the start of something planned. A time of day means its next occurrence.
+pub fn planned_start(text: &str, zone: Option<&str>) -> anyhow::Result<String> {
+    resolve(text, zone, Occurrence::FirstAfter(SystemTime::now()))
 }
 
 fn read_at(
@@ -29,42 +41,50 @@ fn read_at(
     until: Option<&str>,
     zone: Option<&str>,
 ) -> anyhow::Result<[Option<String>; 2]> {
-    let since = since.map(|text| resolve(text, zone, now, None));
+    let last = Occurrence::LastUntil(now);
+    let parse = |text: &str| moment::parse(text, now).ok();
+    let since = since.map(|text| resolve(text, zone, last));
     let since = since.transpose().context("--since")?;
-    let start = since
-        .as_ref()
-        .and_then(|since| moment::parse(since, now).ok());
-    let until = until.map(|text| resolve(text, zone, now, start));
-    Ok([since, until.transpose().context("--until")?])
+    let start = since.as_deref().and_then(parse);
+    let until = until.map(|text| resolve(text, zone, start.map_or(last, Occurrence::FirstAfter)));
+    let until = until.transpose().context("--until")?;
+    if let Some((start, end)) = start.zip(until.as_deref().and_then(parse)) {
+        ensure!(
+            start < end,
+            "--since: expected a time before --until; a date means the start of that day"
+        );
+    }
+    Ok([since, until])
 }
 
-fn resolve(
-    text: &str,
-    zone_name: Option<&str>,
-    now: SystemTime,
-    after: Option<SystemTime>,
-) -> anyhow::Result<String> {
-    let Some(time) = time_of_day(text) else {
-        return Ok(in_zone(text, zone_name)?);
+fn resolve(text: &str, zone: Option<&str>, occurrence: Occurrence) -> anyhow::Result<String> {
+    let time_of_day = text.trim().split_once(':');
+    let Some((hour, rest)) = time_of_day.filter(|(hour, _)| matches!(hour.len(), 1 | 2)) else {
+        return Ok(in_zone(text, zone)?);
     };
-    let zone: TimeZone = calendar::time_zone(zone_name)?;
-    let near = zone.to_datetime(Timestamp::try_from(after.unwrap_or(now))?);
-    let date = match after {
-        Some(_) if time <= near.time() => near.date().tomorrow()?,
-        None if time > near.time() => near.date().yesterday()?,
-        _ => near.date(),
+    let (near, step) = match occurrence {
+        Occurrence::LastUntil(near) => (near, -1),
+        Occurrence::FirstAfter(near) => (near, 1),
     };
-    Ok(in_zone(&format!("{date}T{time}"), zone_name)?)
-}
-
-/// Parses `3:12`, `03:12` or `03:12:30`.
-fn time_of_day(text: &str) -> Option<Time> {
-    let (hour, rest) = text.trim().split_once(':')?;
-    let text = format!("{hour:0>2}:{rest}");
-    let is_plain = text
-        .bytes()
-        .all(|byte| byte.is_ascii_digit() || byte == b':');
-    text.parse().ok().filter(|_| is_plain)
+    let today = TimeZone::UTC.to_datetime(Timestamp::try_from(near)?).date();
+    // The date in another zone can differ by a day.
+    for days in -2_i32..=2 {
+        let date = today.checked_add((days * step).days())?;
+        let dated = in_zone(&format!("{date}T{hour:0>2}:{rest}"), zone);
+        let fits = |time: &str| {
+            moment::parse(time, near).is_ok_and(|time| match occurrence {
+                Occurrence::LastUntil(_) => time <= near,
+                Occurrence::FirstAfter(_) => time > near,
+            })
+        };
+        match &dated {
+            Ok(time) if !fits(time) => {}
+            Err(MomentError::ClockChange(one, other)) if !fits(one) && !fits(other) => {}
+            Err(MomentError::Date(_) | MomentError::Duration(_)) => break,
+            _ => return Ok(dated?),
+        }
+    }
+    Err(MomentError::Date(text.to_owned()).into())
 }
 
 #[cfg(test)]
@@ -100,13 +120,51 @@ mod tests {
                 "04:00",
                 "2025-07-01T03:00:00+02:00 2025-07-01T04:00:00+02:00",
             ),
-            ("2h", "02:00 UTC", "2h 02:00 UTC"),
+            ("2h", "02:00 UTC", "2h 2026-01-31T02:00Z"),
+            (
+                "2:00 UTC",
+                "09:00 UTC",
+                "2026-01-31T02:00Z 2026-01-31T09:00Z",
+            ),
+            (
+                "2025-12-30 03:00 UTC",
+                "04:00 UTC",
+                "2025-12-30 03:00Z 2025-12-30T04:00Z",
+            ),
+            (
+                "23:00 -1000",
+                "00:10 +1400",
+                "2026-01-29T23:00-1000 2026-01-31T00:10+1400",
+            ),
+            // The clock change of the day before does not matter.
+            (
+                "2025-03-30 12:00",
+                "02:30",
+                "2025-03-30T12:00:00+02:00 2025-03-31T02:30:00+02:00",
+            ),
         ] {
             assert_eq!(
                 in_berlin("2026-01-31T02:30:00Z", since, until).unwrap(),
                 expected
             );
         }
+    }
+
+    #[test]
+    fn empty_period_is_refused() {
+        for (since, until) in [("2026-01-31", "2026-01-31"), ("1h", "2h")] {
+            let error = in_berlin("2026-01-31T12:00:00Z", since, until).unwrap_err();
+            assert!(error.to_string().contains("before --until"), "{error}");
+        }
+    }
+
+    #[test]
+    fn planned_time_of_day_is_the_next_one() {
+        let now = SystemTime::now();
+        let start = planned_start("22:00", Some("+05:30")).unwrap();
+        assert!(start.ends_with("T22:00:00+05:30"), "{start}");
+        let ahead = moment::parse(&start, now).unwrap().duration_since(now);
+        assert!(ahead.unwrap().as_secs() < 25 * 3_600, "{start}");
     }
 
     #[test]
