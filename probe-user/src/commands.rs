@@ -32,6 +32,7 @@ mod status;
 mod targets;
 mod too_old;
 mod top;
+mod verdict_output;
 mod version;
 mod words;
 

@@ -353,8 +353,8 @@ impl ApiArgs {
             Err(error) => return Ok(refuse(&error)),
         };
         match self.output {
-            Output::Table => stdout::print(text)?,
-            Output::Json => stdout::print(String::from_utf8_lossy(&body))?,
+            Output::Table => super::verdict_output::print(text)?,
+            Output::Json => super::verdict_output::print(String::from_utf8_lossy(&body))?,
         }
         Ok(ExitCode::from(u8::from(!is_well)))
     }

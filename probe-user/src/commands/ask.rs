@@ -2,10 +2,7 @@
 
 use std::{process::ExitCode, time::Duration};
 
-use heartprobe_os::{
-    program::{refuse, runtime},
-    stdout,
-};
+use heartprobe_os::program::{refuse, runtime};
 use hyper::{Request, StatusCode, body::Bytes};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
@@ -14,6 +11,7 @@ use tokio::time::timeout;
 use super::{
     api::{ClientArgs, DEFAULT_URL, unanswered},
     targets::paging_sentence,
+    verdict_output,
 };
 
 /// More than any answer has.
@@ -74,7 +72,7 @@ impl AskArgs {
             |_| String::new(),
             |paging| format!(". {}", paging_sentence(&paging)),
         );
-        stdout::print(format!(
+        verdict_output::print(format!(
             "{group} {target}: {state} since {since}, {cause}{maintenance}{paging}\n"
         ))?;
         let is_down = status == StatusCode::SERVICE_UNAVAILABLE;

@@ -7,16 +7,16 @@ mod previous_key;
 use std::{collections::BTreeMap, env, fmt, process::ExitCode};
 
 use heartprobe_incidents::{IncidentKind, Severity};
-use heartprobe_os::{
-    program::{refuse, runtime},
-    stdout,
-};
+use heartprobe_os::program::{refuse, runtime};
 use heartprobe_values::table::{Alignment, write_table};
 use heartprobe_verdicts::verdict::State;
 use heartprobe_web::api::summary::{FleetSummary, GroupSummary};
 use hyper::{Method, body::Bytes};
 
-use super::api::{ApiArgs, options, query, read};
+use super::{
+    api::{ApiArgs, options, query, read},
+    verdict_output,
+};
 
 /// The states of targets that somebody should look at, the worst first.
 const TROUBLE: [State; 4] = [State::Dead, State::Zombie, State::Critical, State::Unknown];
@@ -91,7 +91,7 @@ impl StatusArgs {
             Ok(answer) => answer,
             Err(error) => {
                 if self.nagios {
-                    return Ok(tell_unknown(&format!("{error:#}"))?);
+                    return tell_unknown(&format!("{error:#}"));
                 }
                 refuse(&error);
                 return Ok(ExitCode::from(PluginStatus::Unknown as u8));
@@ -99,11 +99,14 @@ impl StatusArgs {
         };
         let status = PluginStatus::of(&fleet);
         if self.nagios {
-            stdout::line(plugin_output(status, &fleet, &monitor))?;
+            verdict_output::print(format_args!(
+                "{}\n",
+                plugin_output(status, &fleet, &monitor)
+            ))?;
         } else if self.api.is_json() {
-            stdout::print(String::from_utf8_lossy(&body))?;
+            verdict_output::print(String::from_utf8_lossy(&body))?;
         } else {
-            stdout::print(text(&fleet, &selected, &monitor))?;
+            verdict_output::print(text(&fleet, &selected, &monitor))?;
         }
         Ok(ExitCode::from(status as u8))
     }
@@ -169,9 +172,9 @@ pub fn refuse_arguments(error: &clap::Error) -> Option<ExitCode> {
 }
 
 /// Tells Nagios on one line why nothing is known. It shows the standard output only, and takes what follows a `|` for numbers.
-fn tell_unknown(why: &str) -> Result<ExitCode, stdout::OutputError> {
+fn tell_unknown(why: &str) -> anyhow::Result<ExitCode> {
     let why = why.replace('|', "/").replace('\n', "; ");
-    stdout::line(format_args!("HEARTPROBE UNKNOWN: {why}"))?;
+    verdict_output::print(format_args!("HEARTPROBE UNKNOWN: {why}\n"))?;
     Ok(ExitCode::from(PluginStatus::Unknown as u8))
 }
 

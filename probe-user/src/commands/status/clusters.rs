@@ -4,10 +4,7 @@ use std::{fmt, process::ExitCode};
 
 use heartprobe_archive::{ClusterList, ClusterState, ClusterSummary};
 use heartprobe_incidents::Severity;
-use heartprobe_os::{
-    program::{refuse, runtime},
-    stdout,
-};
+use heartprobe_os::program::{refuse, runtime};
 use heartprobe_values::{
     duration::rounded,
     table::{Alignment, write_table},
@@ -16,7 +13,10 @@ use heartprobe_web::api::summary::FleetSummary;
 use hyper::{Method, body::Bytes};
 
 use super::PluginStatus;
-use crate::commands::api::{ApiArgs, read};
+use crate::commands::{
+    api::{ApiArgs, read},
+    verdict_output,
+};
 
 /// How many incidents are named above the table.
 const NAMED: usize = 10;
@@ -38,9 +38,9 @@ pub(super) fn run(api: &ApiArgs) -> anyhow::Result<ExitCode> {
         }
     };
     if api.is_json() {
-        stdout::print(String::from_utf8_lossy(&body))?;
+        verdict_output::print(String::from_utf8_lossy(&body))?;
     } else {
-        stdout::print(fmt::from_fn(|f| write(f, &clusters, &monitor)).to_string())?;
+        verdict_output::print(fmt::from_fn(|f| write(f, &clusters, &monitor)).to_string())?;
     }
     Ok(ExitCode::from(status(&clusters) as u8))
 }
