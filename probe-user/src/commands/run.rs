@@ -57,7 +57,10 @@ pub use self::{
     embedded::{Embedding, MonitorThread},
     storage::StorageFolder,
 };
-use self::{given_flags::GivenFlags, hosts::HostArgs};
+use self::{
+    given_flags::GivenFlags,
+    hosts::{HostArgs, HostConfig},
+};
 use crate::features::{self, FeatureFlags};
 
 const DEFAULT_LISTEN: &str = "127.0.0.1:9862";
@@ -96,6 +99,10 @@ pub struct RunArgs {
     /// The content of `config`, if this process wrote that file. Only a reload then parses it.
     #[arg(skip)]
     written_config: Option<Box<Config>>,
+
+    /// How many lines of `--file` have a host that is not pinged.
+    #[arg(skip)]
+    skipped_hosts: usize,
 
     /// Address for the web UI and Prometheus metrics
     #[arg(
@@ -166,7 +173,7 @@ impl RunArgs {
             && terminal::is_available(self.hosts.reads_stdin());
         let has_count = self.hosts.count.is_some();
         if has_screen && io::stderr().is_terminal() || has_count && !wants_log {
-            terminal::hold_log();
+            terminal::hold_log(has_screen);
         }
         let _folder = self.write_config(has_screen)?;
         if has_screen || has_count {
@@ -183,13 +190,18 @@ impl RunArgs {
 
     /// Writes the configuration of the given hosts into a folder, which must outlive the monitor.
     fn write_config(&mut self, has_screen: bool) -> anyhow::Result<StorageFolder> {
-        let (config, text) = self.hosts.config(has_screen && !self.has_other_readers())?;
+        let HostConfig {
+            config,
+            text,
+            skipped,
+        } = self.hosts.config(has_screen && !self.has_other_readers())?;
         let folder = StorageFolder::temporary()?;
         self.config = folder.path.join("heartprobe.yml");
         fs::write(&self.config, text)
             .with_context(|| format!("writing {}", self.config.display()))?;
         self.storage.get_or_insert_with(|| folder.path.clone());
         self.written_config = Some(Box::new(config));
+        self.skipped_hosts = skipped;
         Ok(folder)
     }
 

@@ -372,3 +372,60 @@ fn overdue_replies_are_received_and_unsent_pings_are_lost() {
         assert!(summary.contains(&note), "{summary}");
     }
 }
+
+#[test]
+fn count_fails_for_skipped_hosts_but_not_for_remarks() {
+    require_root!();
+    let (net, files) = (Net::new(), folder());
+    for (rest, expected) in [
+        ("198.18.64.008", 1),
+        ("198.18.64.9:22", 1),
+        ("-----\n198.19.0.1 again", 0),
+    ] {
+        fs::write(files.path().join("list"), format!("198.19.0.1\n{rest}\n")).unwrap();
+        let mut command = heartprobe();
+        command
+            .current_dir(&files)
+            .args(["run", "-c1", "-f", "list"]);
+        let (code, summary) = finish(Process::start(&net.monitor, &mut command));
+        assert!(summary.contains("1 of 1 host replied"), "{summary}");
+        assert_eq!(code, Some(expected), "{rest}");
+    }
+}
+
+#[test]
+fn closed_pipe_keeps_the_exit_code() {
+    require_root!();
+    let net = Net::new();
+    let monitor = Process::start(
+        &net.monitor,
+        heartprobe().args(["run", "-i100ms", "198.18.64.1"]),
+    );
+    until_state(&net, &monitor, "198.18.64.1", State::Dead);
+    for (arguments, code) in [
+        ("run -c1 198.18.64.1", 1),
+        ("status", 2),
+        ("status --nagios", 2),
+    ] {
+        // `yes` ends once the pipe is closed.
+        let line = format!("(yes; \"$HEARTPROBE\" {arguments}; echo code=$? >&2) | true");
+        Screen::shell(&net, &line, SIZES[0]).until(&format!("code={code}"));
+    }
+}
+
+#[test]
+fn count_leaves_the_port_for_heartbeats_free_and_gives_cron_nothing_to_mail() {
+    require_root!();
+    let net = Net::new();
+    net.monitor
+        .sysctl("net/ipv4/ping_group_range", "0 2147483647");
+    let mut command = heartprobe_as_nobody();
+    command.args(["run", "-c200", "--web.enable-lifecycle", "127.0.0.1"]);
+    let mut run = Process::start(&net.monitor, &mut command);
+    until_state(&net, &run, "127.0.0.1", State::Up);
+    let (code, sockets) = finish(Process::start(&net.monitor, Command::new("ss").arg("-uan")));
+    assert!(code == Some(0) && !sockets.contains(":4863 "), "{sockets}");
+    run.signal(Signal::INT);
+    assert_eq!(run.exit(WITHIN).code(), Some(0));
+    assert_eq!(run.stderr(), "");
+}

@@ -35,15 +35,18 @@ fn read_line(words: &[&str], group: &mut ImportedGroup) -> Result<(), String> {
         }
     };
     if is_heading(host) {
+        group.count_skipped(host, words.iter().copied());
         return Err(format!("{:?} is a heading", line()));
     }
     if is_range(host, &rest) {
+        group.skipped_hosts += 1;
         return Err(format!(
             "{:?} is a range; write a network such as 192.0.2.0/24, or each address",
             line()
         ));
     }
-    group.try_add(host, None, &Labels::new())?;
+    let added = group.try_add(host, None, &Labels::new());
+    added.inspect_err(|_| group.count_skipped(host, words.iter().copied()))?;
     if rest.is_empty() {
         Ok(())
     } else {

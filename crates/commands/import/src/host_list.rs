@@ -29,6 +29,8 @@ pub struct HostList {
     pub hosts: Vec<ListedHost>,
     /// What was skipped, and why.
     pub skipped: Vec<String>,
+    /// How many skipped lines seem to have a host, as opposed to a title, remark or duplicate.
+    pub skipped_hosts: usize,
 }
 
 impl HostList {
@@ -39,7 +41,11 @@ impl HostList {
     pub fn parse(bytes: &[u8], file: &Path) -> Result<Self, Errors> {
         if let Some(hosts) = plain_addresses(bytes) {
             let skipped = Vec::new();
-            return Ok(Self { hosts, skipped });
+            return Ok(Self {
+                hosts,
+                skipped,
+                skipped_hosts: 0,
+            });
         }
         let mut group = ImportedGroup::default();
         group.is_verbatim = true;
@@ -51,6 +57,7 @@ impl HostList {
             name: name.map(str::to_owned),
         });
         let hosts = hosts.collect();
+        let skipped_hosts = group.skipped_hosts;
         let notes = group.into_notes();
         let skipped = notes
             .iter()
@@ -58,6 +65,7 @@ impl HostList {
         Ok(Self {
             hosts,
             skipped: skipped.map(secrets::hide).collect(),
+            skipped_hosts,
         })
     }
 }
@@ -124,6 +132,7 @@ mod tests {
     #[test]
     fn table_gives_its_addresses_and_names() {
         for text in [
+            "SHOP NAME,SHOP IP\nweb,192.0.2.1\ndatabase,192.0.2.2\n",
             "name;ip\nweb;192.0.2.1\ndatabase;192.0.2.2\n",
             "web\t\t192.0.2.1\ndatabase\t192.0.2.2\n",
             "web\t\t192.0.2.1\told\ndatabase\t192.0.2.2\n",
@@ -141,6 +150,25 @@ mod tests {
         }
         let sites = parse("fra,192.0.2.1\nfra,192.0.2.2\n");
         assert_eq!(hosts(&sites), ["192.0.2.1", "192.0.2.2"]);
+    }
+
+    #[test]
+    fn skipped_hosts_are_counted_but_not_titles_remarks_and_duplicates() {
+        for (text, expected) in [
+            ("192.0.2.7/24\n192.0.2.008\n192.0.2.10-192.0.2.19\n", 3),
+            ("192.0.2.1 - 192.0.2.9\nshop: 192.0.2.20\nweb[1-3]\n", 3),
+            (
+                "IP\n-----\nShops:\n[web]\n192.0.2.1 via 192.0.2.9\n192.0.2.1\n",
+                0,
+            ),
+            ("Name,IP\na,192.0.2.1\nb,192.0.2.300\nc,d,192.0.2.3\n", 2),
+            (
+                "As of 1.2.2026\nIP,Name\n192.0.2.1,a\n192.0.2.1/24,b\nn/a,c\n#192.0.2.4,d\n",
+                0,
+            ),
+        ] {
+            assert_eq!(parse(text).skipped_hosts, expected, "{text}");
+        }
     }
 
     #[test]

@@ -97,8 +97,8 @@ pub fn read(text: &str, expected: Expected<'_>, group: &mut ImportedGroup) -> Re
         for (rows, layout) in tables.into_iter().zip(layouts) {
             if let Some(mut layout) = layout {
                 // A configuration keeps such a column as a label, but the one-liner shows none.
-                if group.is_verbatim && layout.begins_with_names(rows) {
-                    layout.name = Some(0);
+                if group.is_verbatim {
+                    layout.name = layout.name.or_else(|| layout.guess_names(rows));
                 }
                 add_rows(rows, &layout, group);
                 continue;
@@ -167,6 +167,15 @@ fn add_rows(rows: &[Row], layout: &Layout, group: &mut ImportedGroup) {
             _ => add_row(row, layout, &names, &secrets, group),
         };
         if let Err(what) = added {
+            if !row.is_comment() && !row.cell(layout.address).starts_with('#') {
+                let is_title = header.is_some_and(|header| row.line < header.line);
+                let address = if is_title {
+                    ""
+                } else {
+                    row.cell(layout.address)
+                };
+                group.count_skipped(address, row.filled());
+            }
             skip(row, &what, &secrets, group);
         }
     }

@@ -1,6 +1,6 @@
 //! The configuration that is written.
 
-use std::{fmt, time::Duration};
+use std::{fmt, net::IpAddr, time::Duration};
 
 use foldhash::{HashMap, HashSet};
 use heartprobe_config::labels::unreserved;
@@ -35,6 +35,8 @@ pub struct ImportedGroup {
     pub name: String,
     /// What is not imported, and why.
     notes: Vec<String>,
+    /// See [`Self::count_skipped`].
+    pub skipped_hosts: usize,
     /// Decides whether ports and URLs are kept.
     pub probe: Probe,
     /// Keeps ports and URLs whatever the probe is.
@@ -137,6 +139,18 @@ impl ImportedGroup {
         if self.noted.insert(text.clone()) {
             self.notes.push(text);
         }
+    }
+
+    /// Counts a skipped line if it seems to have a new host: its `address` is more than a
+    /// decorated word, or one of its `words` is an IP address.
+    pub fn count_skipped<'a>(&mut self, address: &str, mut words: impl Iterator<Item = &'a str>) {
+        let without_prefix = |word: &str| word.split('/').next().unwrap_or(word).to_lowercase();
+        let is_duplicate =
+            self.hosts.contains_key(address) || self.hosts.contains_key(&without_prefix(address));
+        let bare = address.trim_matches(|c: char| !c.is_alphanumeric());
+        let has_host = bare.contains(['.', ':', ',', '['])
+            || words.any(|word| without_prefix(word).parse::<IpAddr>().is_ok());
+        self.skipped_hosts += usize::from(has_host && !is_duplicate);
     }
 
     /// Makes all answers within this time good, as they were before, but none after `max`.

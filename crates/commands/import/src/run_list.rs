@@ -34,13 +34,25 @@ impl HostNames {
     }
 }
 
+/// The hosts to ping.
+#[derive(Debug, Default)]
+pub struct RunList {
+    /// Names, addresses, networks and URLs.
+    pub addresses: Vec<String>,
+    /// What a table calls them.
+    pub names: HostNames,
+    /// How many skipped lines seem to have a host.
+    pub skipped_hosts: usize,
+}
+
 /// Returns the hosts of a list in order, each once, and their names. IP addresses that the
 /// `arguments` cover are left out. Skipped lines are logged.
 ///
 /// # Errors
 /// If the list cannot be read, has no hosts, or has too many.
-pub fn read(path: &Path, arguments: &[String]) -> Result<(Vec<String>, HostNames), Errors> {
-    let listed = overlaps::resolve(arguments, file::read(path)?)?;
+pub fn read(path: &Path, arguments: &[String]) -> Result<RunList, Errors> {
+    let (listed, skipped_hosts) = file::read(path)?;
+    let listed = overlaps::resolve(arguments, listed)?;
     let (mut addresses, mut names) = (Vec::with_capacity(listed.len()), HostNames::default());
     for ListedHost { address, name } in listed {
         if let Some(name) = name {
@@ -48,5 +60,9 @@ pub fn read(path: &Path, arguments: &[String]) -> Result<(Vec<String>, HostNames
         }
         addresses.push(address);
     }
-    Ok((addresses, names))
+    Ok(RunList {
+        addresses,
+        names,
+        skipped_hosts,
+    })
 }

@@ -12,7 +12,7 @@ use anyhow::{Context as _, anyhow, bail, ensure};
 use heartprobe_config::{Config, Errors};
 use heartprobe_fleet::Class;
 use heartprobe_http::redact;
-use heartprobe_import::run_list::{self, HostNames};
+use heartprobe_import::run_list::{self, HostNames, RunList};
 use heartprobe_net::udp::{ICMP_NEEDS, Socket, SocketOptions};
 use heartprobe_values::{
     address::{self, AddressKind},
@@ -35,6 +35,10 @@ const FILE_EXTENSIONS: [&str; 8] = ["cfg", "conf", "csv", "ini", "json", "txt", 
 /// because each unused address on the link would cause an ARP broadcast a second.
 const MAX_FAST_HOSTS: u128 = 16;
 
+/// With `--count`, the interval grows by a second for each this many hosts, up to the usual one.
+/// Such a run is short, and so are its ARP broadcasts.
+const COUNTED_HOSTS_PER_SECOND: u128 = 256;
+
 /// The longest timeout that every probe allows.
 const MAX_TIMEOUT: Duration = Duration::from_secs(4);
 
@@ -52,11 +56,11 @@ pub struct HostArgs {
     file: Option<PathBuf>,
 
     /// Time between two pings to a HOST, 10ms to 1h; it is also the timeout, up to 4s [default: 5s,
-    /// or 1s for up to 16 hosts on a terminal or with -c; the timeout is then 1s]
+    /// or 1s for up to 16 hosts on a terminal, or 256 with -c; the timeout is then 1s]
     #[arg(short, long, value_name = "DURATION", conflicts_with = "config", value_parser = parse_interval)]
     interval: Option<Duration>,
 
-    /// End after N pings to each HOST, print the summary, and exit with 1 if a host never replied
+    /// End after N pings to each HOST, print the summary, and exit with 1 if a host never replied or was skipped
     #[arg(short, long, value_name = "N", conflicts_with = "config", value_parser = clap::value_parser!(u32).range(1..))]
     pub count: Option<u32>,
 
@@ -76,6 +80,17 @@ struct Groups<'a> {
     names: HostNames,
     /// The number of targets, with every address of a network.
     size: u128,
+    /// How many listed hosts do not suit the flags.
+    skipped: usize,
+}
+
+/// The configuration that the arguments stand for.
+#[derive(Debug)]
+pub struct HostConfig {
+    pub config: Config,
+    pub text: String,
+    /// How many lines of the list have a host that is left out.
+    pub skipped: usize,
 }
 
 impl HostArgs {
@@ -109,18 +124,22 @@ impl HostArgs {
     ///
     /// # Errors
     /// If an argument is invalid, or this process may not ping.
-    pub fn config(&self, is_interactive: bool) -> anyhow::Result<(Config, String)> {
-        let (listed, names) = match &self.file {
+    pub fn config(&self, is_interactive: bool) -> anyhow::Result<HostConfig> {
+        let list = match &self.file {
             Some(file) => run_list::read(file, &self.hosts)?,
-            None => (Vec::new(), HostNames::default()),
+            None => RunList::default(),
         };
-        let mut groups = self.groups(&listed)?;
+        let mut groups = self.groups(&list.addresses)?;
         // Queries, API clients and stored history know a listed host by its address.
         if self.is_awaited(is_interactive) {
-            groups.names = names;
+            groups.names = list.names;
         }
         let text = self.render(&groups, is_interactive)?;
-        let config = parse_config(&text, &groups)?;
+        let mut config = parse_config(&text, &groups)?;
+        if self.count.is_some() {
+            // Any free port: the usual one belongs to this machine's real monitor.
+            config.beats.port = 0;
+        }
         if self.probe() == "icmp"
             && !groups.hosts.is_empty()
             && let Err(error) = Socket::open_icmp(false, 0..=0, &SocketOptions::default())
@@ -139,7 +158,12 @@ impl HostArgs {
                 "hosts that take over {short} to reply count as dead; raise -i for them"
             );
         }
-        Ok((config, text))
+        let skipped = list.skipped_hosts + groups.skipped;
+        Ok(HostConfig {
+            config,
+            text,
+            skipped,
+        })
     }
 
     /// Returns whether the run is for its screen or summary, as opposed to a lasting monitor.
@@ -182,6 +206,7 @@ impl HostArgs {
                 counted(skipped.len(), "host")
             );
         }
+        groups.skipped = skipped.len();
         Ok(groups)
     }
 
@@ -218,8 +243,12 @@ impl HostArgs {
 
     fn defaults(&self, size: u128, is_interactive: bool) -> Value {
         let usual = Class::default();
-        let is_awaited = self.is_awaited(is_interactive);
-        let fast = (is_awaited && size <= MAX_FAST_HOSTS).then_some(Duration::from_secs(1));
+        let fast = if self.count.is_some() {
+            let seconds = u64::try_from(size.div_ceil(COUNTED_HOSTS_PER_SECOND)).ok();
+            seconds.map(|seconds| Duration::from_secs(seconds.max(1)).min(usual.interval))
+        } else {
+            (is_interactive && size <= MAX_FAST_HOSTS).then_some(Duration::from_secs(1))
+        };
         let interval = self.interval.or(fast).unwrap_or(usual.interval);
         let timeout = self.interval.unwrap_or(usual.timeout).min(MAX_TIMEOUT);
         let family = match self.flags.family() {
@@ -376,6 +405,14 @@ mod tests {
     }
 
     #[test]
+    fn interval_of_a_counted_run_grows_with_its_hosts() {
+        for (prefix, seconds) in [(27, 1), (24, 1), (23, 2), (20, 5)] {
+            let class = &classes(&format!("-c5 10.0.0.0/{prefix}"), false)[0];
+            assert_eq!(class.interval.as_secs(), seconds, "/{prefix}");
+        }
+    }
+
+    #[test]
     fn monitor_that_may_be_scraped_labels_listed_hosts_by_address() {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, "name,address\nweb-1,192.0.2.1:22\n").unwrap();
@@ -386,7 +423,7 @@ mod tests {
         ] {
             let words = ["--tcp", flag, "-f", file.path().to_str().unwrap()];
             let args = RunArgs::from_words(words).unwrap().hosts;
-            let (_, text) = args.config(is_interactive).unwrap();
+            let text = args.config(is_interactive).unwrap().text;
             assert_eq!(text.contains("web-1"), is_named, "{text}");
         }
     }

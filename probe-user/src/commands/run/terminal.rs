@@ -14,7 +14,7 @@ use heartprobe_http::{
     HttpClient,
     bind::{BindError, bind},
 };
-use heartprobe_os::{log, program::stop_signal, stdout};
+use heartprobe_os::{log, program::stop_signal};
 use rustix::{
     process::getpgrp,
     termios::{tcgetpgrp, tcgetwinsize},
@@ -30,6 +30,8 @@ use super::{
 use crate::commands::{
     api::ApiClient,
     top::{self, TopMode},
+    verdict_output,
+    words::counted,
 };
 
 /// The modules that log the states of hosts, which the screen shows itself.
@@ -39,6 +41,9 @@ const STATE_LOGS: [&str; 4] = [
     "heartprobe_pipeline::publisher",
     "heartprobe_pipeline::suspects",
 ];
+
+/// The module that warns if eBPF is unavailable. Cron would mail that after every run.
+const EBPF_LOG: &str = "heartprobe_daemon::loading";
 
 /// Returns whether this process may take over the terminal.
 pub fn is_available(reads_stdin: bool) -> bool {
@@ -52,8 +57,15 @@ pub fn is_available(reads_stdin: bool) -> bool {
 
 /// Keeps warnings for the screen and for the end, and discards the rest of the log. Call it before
 /// the monitor starts, or a line can land on the screen.
-pub fn hold_log() {
-    log::hold_warnings(|module| !STATE_LOGS.iter().any(|name| module.starts_with(name)));
+pub fn hold_log(has_screen: bool) {
+    fn is_held(module: &str) -> bool {
+        !STATE_LOGS.iter().any(|name| module.starts_with(name))
+    }
+    if has_screen {
+        log::hold_warnings(is_held);
+    } else {
+        log::hold_warnings(|module| is_held(module) && module != EBPF_LOG);
+    }
     log::mute();
 }
 
@@ -82,6 +94,7 @@ pub async fn run(args: RunArgs, has_screen: bool) -> anyhow::Result<ExitCode> {
     let address = listener.as_ref().map(TcpListener::local_addr).transpose()?;
     let listener = listener.map(TcpListener::into_std).transpose()?;
     let (count, is_list) = (args.hosts.count, args.hosts.is_list());
+    let skipped = args.skipped_hosts;
     let tally = Arc::new(Tally::new(count));
     let feature = TallyFeature(tally.clone());
     let monitor = MonitorThread::start(listener, |mut embedding| {
@@ -122,7 +135,7 @@ pub async fn run(args: RunArgs, has_screen: bool) -> anyhow::Result<ExitCode> {
         Ok(())
     };
     let (hosts, elapsed) = (tally.results(&live), begin.elapsed());
-    let code = code(!hosts.is_empty() && hosts.iter().all(HostResult::has_replied));
+    let code = code(skipped == 0 && !hosts.is_empty() && hosts.iter().all(HostResult::has_replied));
     let stopped = monitor.stop();
     log::finish();
     let is_piped = !io::stdout().is_terminal();
@@ -130,10 +143,16 @@ pub async fn run(args: RunArgs, has_screen: bool) -> anyhow::Result<ExitCode> {
         // The terminal was closed, which is an ordinary end.
         return stopped.map(|()| code);
     }
-    stdout::print(summary::text(
+    verdict_output::print(summary::text(
         hosts,
         elapsed,
         SummaryStyle { is_list, is_piped },
     ))?;
+    if skipped > 0 {
+        let lines = counted(skipped, "line");
+        verdict_output::print(format_args!(
+            "not pinged: the hosts in {lines} of the list\n"
+        ))?;
+    }
     stopped.and(shown).map(|()| code)
 }

@@ -7,6 +7,7 @@ use heartprobe_values::address;
 use super::Expected;
 use crate::{
     fping,
+    secrets::is_secret_heading,
     table::{HEADER_WITHIN, Row, key},
 };
 
@@ -122,16 +123,23 @@ impl Layout {
         }))
     }
 
-    /// Returns whether a table without headings has a different word before each address.
-    pub fn begins_with_names(&self, rows: &[Row]) -> bool {
+    /// Returns a column with a different word in each row: one with a heading such as `Shop name`,
+    /// or the first one of a table without headings.
+    pub fn guess_names(&self, rows: &[Row]) -> Option<usize> {
+        let column = match self.header {
+            Some(header) => rows[header].cells.iter().position(|heading| {
+                let key = key(heading);
+                key.ends_with("name") && !key.contains("user") && !is_secret_heading(heading)
+            })?,
+            None => 0,
+        };
         let mut seen = HashSet::new();
-        let mut cells = rows
-            .iter()
+        let body = rows[self.header.map_or(0, |header| header + 1)..].iter();
+        let mut cells = body
             .filter(|row| !row.is_comment())
-            .map(|row| row.cell(0));
-        self.header.is_none()
-            && self.address > 0
-            && cells.all(|cell| cell.contains(char::is_alphabetic) && seen.insert(cell))
+            .map(|row| row.cell(column));
+        let are_names = cells.all(|cell| cell.contains(char::is_alphabetic) && seen.insert(cell));
+        (are_names && column != self.address).then_some(column)
     }
 
     /// Returns whether a row that begins with `#` would otherwise be a host.

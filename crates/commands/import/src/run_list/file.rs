@@ -27,8 +27,9 @@ pub fn is_stdin(file: &Path) -> bool {
     file == "-" || file == "/dev/stdin"
 }
 
-/// Returns the hosts of a list, and warns of what it skips. A list without hosts is an error.
-pub fn read(file: &Path) -> Result<Vec<ListedHost>, Errors> {
+/// Returns the hosts of a list and the number of skipped ones, and warns of what it skips.
+/// A list without hosts is an error.
+pub fn read(file: &Path) -> Result<(Vec<ListedHost>, usize), Errors> {
     let (file, bytes) = if is_stdin(file) {
         // `/dev/stdin` cannot be opened if it is a socket, or another user's pipe.
         (
@@ -48,7 +49,9 @@ pub fn read(file: &Path) -> Result<Vec<ListedHost>, Errors> {
         )])
     })?;
     let HostList {
-        hosts, mut skipped, ..
+        hosts,
+        mut skipped,
+        skipped_hosts,
     } = HostList::parse(&bytes, file)?;
     if skipped.len() > MAX_SKIPPED {
         let more = skipped.split_off(MAX_SKIPPED).len();
@@ -64,7 +67,7 @@ pub fn read(file: &Path) -> Result<Vec<ListedHost>, Errors> {
     for warning in skipped {
         tracing::warn!("{warning}");
     }
-    Ok(hosts)
+    Ok((hosts, skipped_hosts))
 }
 
 pub fn too_many() -> String {
