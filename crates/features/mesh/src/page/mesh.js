@@ -5,6 +5,7 @@ import { ask } from './api.js';
 import { delay, matrixOf, percent } from './matrix.js';
 import { table } from './table.js';
 import { element, number, showParts } from './text.js';
+import { summaryIn } from './time-zone.js';
 
 /** How many paths and pairs of hosts are listed. */
 const LISTED = 20;
@@ -30,7 +31,7 @@ export function load({ from, to }) {
  */
 export function show([matrix, { incidents }], view) {
     const { rows, columns, cells, pairs, agents } = matrix;
-    const ofMesh = incidents.filter(({ mesh, until }) => mesh && !until).map(({ id, summary }) => ({ id, summary }));
+    const ofMesh = incidents.filter(({ mesh, until }) => mesh && !until).map((incident) => ({ id: incident.id, summary: summaryIn(incident) }));
     const isLast = rows.length === 1 && columns.length === 1;
     const lossy = cells.filter(({ loss }) => loss > matrix.loss_threshold).sort((one, other) => other.loss - one.loss);
     const shownPairs = isLast ? pairs : lossy.length > 0 ? pairs.slice(0, LISTED) : [];

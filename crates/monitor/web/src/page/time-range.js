@@ -104,8 +104,11 @@ export function readRange(typed, now) {
     if (/^([1-9]\d{0,3}[mhd])*$/.test(text)) {
         return { since: text };
     }
-    const [first, second, ...rest] = text.split(/\s+(?:to|-)\s+|(?<=:\d\d)-/);
-    const start = readTime(first, now, -1);
+    // A zone that is named once holds for both ends.
+    const bare = text.replace(/(?<=\d)\s*(utc|gmt|z)\b/g, '');
+    const isUtc = bare !== text;
+    const [first, second, ...rest] = bare.split(/\s+(?:to|-)\s+|(?<=:\d\d)-/);
+    const start = readTime(first, now, -1, isUtc);
     /** @type {(time: number) => string} */
     const iso = (time) => new Date(time).toISOString();
     if (!(start < now) || rest.length > 0) {
@@ -119,23 +122,27 @@ export function readRange(typed, now) {
         const margin = HOUR * (now - start < 47 * HOUR ? 0.5 : now - start < 13 * 24 * HOUR ? 6 : 24);
         return { since: iso(start - margin), until: iso(start + margin), at: iso(start) };
     }
-    const end = readTime(second ?? '00:00', start + 1, 1);
+    const last = readTime(second ?? first, start + 1, 1, isUtc);
+    // A date alone includes that day.
+    const end = !last || second?.includes(':') ? last : readTime('00:00', last + 1, 1, isUtc);
     return end > start ? { since: iso(start), until: iso(end) } : null;
 }
 
 /**
- * Reads a date, a time of day, or both, in the browser's zone.
+ * Reads a date, a time of day, or both, in the browser's zone or in UTC.
  * @param {string} text
  * @param {number} near A time of day means its nearest occurrence on one side of this time.
  * @param {-1 | 1} side Before or after.
+ * @param {boolean} isUtc
  * @returns {number} `NaN` if the clocks never show that time.
  */
-function readTime(text, near, side) {
+function readTime(text, near, side, isUtc) {
+    const [zone, offset] = isUtc ? ['UTC', 'Z'] : [LOCAL_ZONE, ''];
     const [found, date, written = '00:00'] = text.match(/^(\d{4}-\d\d-\d\d)?[t\s]*(?:(\d?\d:\d\d)(?::\d\d)?)?$/) ?? [];
     const clock = written.padStart(5, '0');
-    const noon = new Date(near).setHours(12);
-    const days = date ? [date] : [noon, noon + side * 24 * HOUR].map((time) => wallTime(time).slice(0, 10));
-    const day = days.find((day) => date || side * (Date.parse(`${day}T${clock}`) - near) >= 0);
-    const time = found && day ? Date.parse(`${day}T${clock}`) : NaN;
-    return time && wallTime(time) === `${day} ${clock}` ? time : NaN;
+    const noon = isUtc ? near : new Date(near).setHours(12);
+    const days = date ? [date] : [noon, noon + side * 24 * HOUR].map((time) => wallTime(time, zone).slice(0, 10));
+    const day = days.find((day) => date || side * (Date.parse(`${day}T${clock}${offset}`) - near) >= 0);
+    const time = found && day ? Date.parse(`${day}T${clock}${offset}`) : NaN;
+    return time && wallTime(time, zone) === `${day} ${clock}` ? time : NaN;
 }
