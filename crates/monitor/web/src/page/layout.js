@@ -4,21 +4,26 @@
 /** Sizes of a cell, px. A single cell of the smallest one can still be seen. */
 const SIZES = [40, 32, 24, 20, 16, 14, 12, 10, 8, 7, 6, 5, 4, 3];
 
-/** A line has at least so many rows of cells, if any group has as many. */
+/** A block grows to so many rows of cells before it becomes wider than its label. */
 const ROWS = 6;
 
 const LABEL = { width: 72, height: 18 };
 const GAP = 12;
 
+/** Labels are shown if they leave room for so many cells of this size in each block. */
+const LEGIBLE = { cells: 24, size: 8 };
+
 /**
  * Places groups with these numbers of hosts on a map of this width, with cells of up to `largest`, all in px. It is higher than `height`
- * only if there are too many groups.
+ * only if there are too many groups. `sites` has the site of each, if they are racks.
  */
-export function arrange(counts, width, height, largest) {
+export function arrange(counts, width, height, largest, sites = []) {
     const all = counts.reduce((sum, count) => sum + count, 0);
     const largestGroup = counts.reduce((most, count) => Math.max(most, count), 1);
-    const hasLabels = counts.length * (LABEL.width + GAP) * (LABEL.height + GAP + ROWS * 4) < width * height;
-    const lines = (size, hosts) => placeLines(counts, width, size, hosts, hasLabels);
+    const few = counts.map((count) => Math.min(count, LEGIBLE.cells));
+    const styles = [{ sites, hasLabels: true }, { sites, hasLabels: false }];
+    const style = styles.find((one) => placeLines(few, width, LEGIBLE.size, 1, one).height <= height) ?? { sites: [], hasLabels: false };
+    const lines = (size, hosts) => placeLines(counts, width, size, hosts, style);
     for (const size of SIZES.filter((size) => size <= largest)) {
         const placed = lines(size, 1);
         if (placed.height <= height) {
@@ -35,30 +40,48 @@ export function arrange(counts, width, height, largest) {
     return placed;
 }
 
-/** Places them with cells of this size, px, for so many hosts each. */
-function placeLines(counts, width, size, hosts, hasLabels) {
+/** Places them with cells of this size, px, for so many hosts each. A site shares a line only if all of it fits there. */
+function placeLines(counts, width, size, hosts, { sites, hasLabels }) {
     const top = hasLabels ? LABEL.height : 0;
-    const gap = hasLabels ? GAP : size;
+    const gap = hasLabels ? GAP : Math.min(size, GAP);
     const columns = Math.max(1, Math.floor(width / size));
-    const largest = counts.reduce((most, count) => Math.max(most, count), 1);
-    const leastRows = Math.min(ROWS, Math.ceil(largest / hosts));
-    const blocks = [];
+    const largest = Math.ceil(counts.reduce((most, count) => Math.max(most, count), 1) / hosts);
+    const leastRows = Math.min(ROWS, Math.ceil(hasLabels ? largest / Math.floor(LABEL.width / size) : Math.sqrt(largest / 2)));
+    const [blocks, headings] = [[], []];
     // A line has room for so many rows, and its highest block takes `used`.
-    let [x, y, rows, used] = [0, 0, 0, 0];
+    let [x, y, rows, used, isWrapped] = [0, 0, 0, 0, false];
+    const widthOf = (count) => Math.max(Math.ceil(Math.ceil(count / hosts) / rows) * size, hasLabels ? LABEL.width : 0);
     for (const [group, count] of counts.entries()) {
         const cells = Math.ceil(count / hosts);
-        const blockWidth = () => Math.max(Math.ceil(cells / rows) * size, hasLabels ? LABEL.width : 0);
-        if (rows === 0 || x + blockWidth() > width) {
-            y += rows === 0 ? 0 : top + used * size + gap;
-            [x, used] = [0, 0];
+        const racks = counts.slice(group, endOfSite(sites, group));
+        const beginsSite = racks.length > 0;
+        const needed = () => (beginsSite ? Math.max(LABEL.width, racks.reduce((sum, rack) => sum + widthOf(rack) + gap, -gap)) : widthOf(count));
+        if (beginsSite && headings.length > 0) {
+            x = headings.at(-1).x + headings.at(-1).width + 2 * GAP;
+        }
+        if (rows === 0 || x + needed() > width || (beginsSite && isWrapped)) {
+            y += (rows === 0 ? 0 : top + used * size + gap) + (beginsSite ? LABEL.height : 0);
+            [x, used, isWrapped] = [0, 0, !beginsSite];
             rows = Math.max(leastRows, Math.ceil(cells / columns));
         }
+        if (beginsSite) {
+            headings.push({ group, x, y, width: Math.min(needed(), width) });
+        }
         const height = Math.min(rows, Math.max(1, cells));
-        blocks.push({ group, x, y: y + top, rows: height, cells, width: blockWidth() });
+        blocks.push({ group, x, y: y + top, rows: height, cells, width: widthOf(count) });
         used = Math.max(used, height);
-        x += blockWidth() + gap;
+        x += widthOf(count) + gap;
     }
-    return { blocks, size, hosts, hasLabels, height: y + top + used * size };
+    return { blocks, headings, size, hosts, hasLabels, height: y + top + used * size };
+}
+
+/** Returns the position after the racks of the site that begins at `first`; `first` if none begins there. */
+function endOfSite(sites, first) {
+    let end = first;
+    while (end < sites.length && sites[end] === sites[first] && sites[first] !== sites[first - 1]) {
+        end += 1;
+    }
+    return end;
 }
 
 /** Returns the cell at a place on the map, as the number of its block and its own; `null` if there is none. */

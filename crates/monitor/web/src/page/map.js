@@ -1,6 +1,6 @@
 // The map: a cell for each host, so that one looks at the whole fleet. Where hosts share a cell, it shows the worst of them.
 
-import { addressOf, go, keepRange } from './address.js';
+import { addressOf, go, keepRange, selectorOf } from './address.js';
 import { ask } from './api.js';
 import { showHeat } from './heat.js';
 import { arrange, cellAt, cornerOf, neighbour } from './layout.js';
@@ -37,6 +37,9 @@ let question;
 
 /** Draws these groups. */
 export function showMap(newGroups, newView) {
+    if (frame.clientWidth === 0) {
+        return;
+    }
     zoom = newView.group === view.group && newView.label === view.label && newView.isWall === view.isWall ? zoom : 1;
     [groups, view] = [newGroups, newView];
     const width = frame.clientWidth;
@@ -47,6 +50,7 @@ export function showMap(newGroups, newView) {
         width,
         height * zoom,
         largest,
+        groups.flatMap(({ labels = [] }) => (labels.length > 1 ? [labels[0][1]] : [])),
     );
     whole.style.height = `${layout.height}px`;
     const seen = Math.min(layout.height, zoom > 1 ? height : layout.height);
@@ -126,10 +130,14 @@ function under(event) {
 
 /** Returns the group or zone whose label is there. */
 function labelUnder(event) {
-    const block = layout.blocks.find(({ x, y, width }) => {
+    const isHit = ({ x, y, width }) => {
         const [right, up] = [event.offsetX - x, y - event.offsetY - frame.scrollTop];
         return right >= 0 && right < width && up > 0 && up < 18;
-    });
+    };
+    const [heading, block] = [layout.headings.find(isHit), layout.blocks.find(isHit)];
+    if (heading) {
+        return { selector: selectorOf(...groups[heading.group].labels[0]) };
+    }
     return layout.hasLabels && block ? groups[block.group] : null;
 }
 

@@ -28,7 +28,7 @@ export class Painter {
 
     /** Paints the part that begins `top` px below the upper edge, as high as the canvas. */
     paint(top) {
-        const { blocks, size, hasLabels } = this.layout;
+        const { blocks, size } = this.layout;
         const bottom = top + this.height / this.scale;
         this.pixels.fill(0);
         for (const [number, { x, y, rows, cells }] of blocks.entries()) {
@@ -44,9 +44,7 @@ export class Painter {
             }
         }
         this.pen.putImageData(this.image, 0, 0);
-        if (hasLabels) {
-            label(this.pen, this.groups, this.layout, top, this.style);
-        }
+        label(this.pen, this.groups, this.layout, top, this.style);
     }
 
     /** Finds the colour of a cell. Its lowest bit of strength tells whether the cell is whole: hosts in maintenance have half of one. */
@@ -96,16 +94,17 @@ function parseColour(text) {
     return (blue << 16) | (green << 8) | red;
 }
 
-/** Writes the name of each group above it. A line of racks names each site once. */
-function label(pen, groups, { blocks }, top, style) {
+/** Writes the name of each site and each block above it. */
+function label(pen, groups, { blocks, headings, hasLabels }, top, style) {
     pen.setTransform(devicePixelRatio, 0, 0, devicePixelRatio, 0, 0);
     pen.fillStyle = style.getPropertyValue('--ink');
-    for (const { group, x, y, width } of blocks) {
-        const { name, labels = [] } = groups[group];
-        const site = labels.length > 1 && labels[0][1];
-        const isSameSite = site && site === groups[group - 1]?.labels[0][1];
-        pen.font = `${site && !isSameSite ? 'bold ' : ''}12px ${style.fontFamily}`;
-        pen.fillText(shortened(pen, isSameSite && x > 0 ? name.slice(site.length + 1) : name, width), x, y - top - 6);
+    const write = (text, { x, y, width }) => pen.fillText(shortened(pen, text, width), x, y - top - 6);
+    pen.font = `bold 13px ${style.fontFamily}`;
+    headings.forEach((heading) => write(groups[heading.group].labels[0][1] || 'no label', heading));
+    pen.font = `12px ${style.fontFamily}`;
+    for (const block of hasLabels ? blocks : []) {
+        const { name, labels } = groups[block.group];
+        write(headings.length > 0 ? labels.slice(1).map(([, value]) => value).join(' ').trim() : name, block);
     }
 }
 
