@@ -6,6 +6,7 @@ mod archive;
 mod calibration;
 pub mod dashboards;
 mod events;
+mod front;
 mod graphs;
 mod latency;
 mod long_ranges;

@@ -93,7 +93,6 @@ fn small_reroute_is_found_among_300_sites() {
             "{NAMES}[0] === 's217' && document.body.innerText.includes('1 to 6 of 300')"
         ));
         browser.until("document.querySelector('.sites .median').getBBox().height > 12");
-        browser.until("document.querySelector('.racks').textContent === 'r1'");
         browser.write(".time-form input", &format!("{typed}\u{E007}"));
         browser.until(&format!(r"/^s217(89|90)\S* ms, 0 % loss at .*{typed}/.test(document.querySelector('.site-figures').textContent)"));
         browser.until("document.querySelectorAll('.sites .marker').length === 6");
@@ -116,6 +115,11 @@ fn assert_typed_times(browser: &Browser<'_>) {
         ("23:00-01:00", "30T17:30 30T19:30"),
         ("2026-01-20 03:00 to 04:00", "19T21:30 19T22:30"),
         ("2026-01-20", "19T18:30 20T18:30"),
+        ("2026-01-20 to 2026-01-21", "19T18:30 21T18:30"),
+        ("21:57 UTC", "30T21:27 30T22:27 30T21:57"),
+        ("23:00 UTC to 01:00 UTC", "29T23:00 30T01:00"),
+        ("2026-01-20 to 2026-01-19", ""),
+        ("2026-01-20 to soon", ""),
         ("25:00", ""),
         ("2025-02-30", ""),
         ("2026-02-01", ""),

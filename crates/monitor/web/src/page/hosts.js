@@ -5,7 +5,8 @@ import { ask } from './api.js';
 import { choice } from './choices.js';
 import { MEASURES, SPARKLINE, measureCells, measureHeaders, showMeasuredRows } from './measures.js';
 import { pagingSentence } from './paging.js';
-import { NOT_UP, shownState, stateFilter, stateMark, stateName } from './states.js';
+import { withSlowness } from './slow.js';
+import { NOT_UP, hostMark, stateFilter, stateName } from './states.js';
 import { element, number, since, update } from './text.js';
 
 /** How many are listed. */
@@ -17,7 +18,13 @@ const SMALL = 256;
 /** A view counts as a network only if more addresses than this, and most of all, have never answered. */
 const FEW = 5;
 
-const [title, head, rows, note] = ['h1', 'thead', 'tbody', 'p'].map((selector) => document.querySelector(`#hosts ${selector}`));
+/** How many rows a folded list has. */
+const FOLDED = { phone: 6, desktop: 12 };
+
+/** The view in which the reader has asked for all rows. */
+let unfolded = null;
+
+const [title, head, rows, note, unfold] = ['h1', 'thead', 'tbody', 'p', '#unfold'].map((selector) => document.querySelector(`#hosts ${selector}`));
 
 /**
  * Asks for the hosts of a view: those that are not up, unless it tells others. Of those in maintenance it has only who is looked for.
@@ -37,10 +44,21 @@ export async function askHosts({ group, label, state, text, maintenance, sort },
         limit: isSmall ? SMALL : LISTED,
         sparkline: SPARKLINE,
     });
-    if (isWhole) {
-        sortByUrgency(page.targets);
-    }
     return { ...page, isTrouble, isWhole };
+}
+
+/** Returns the host that a search means: the only one with that name, or the only match. */
+export async function findHost(view) {
+    const { targets } = await askHosts(view, Infinity);
+    const named = targets.filter(({ target }) => target.toLowerCase() === view.text.toLowerCase());
+    return [named, targets].find((hosts) => hosts.length === 1)?.[0];
+}
+
+/** The rows of an outage are all alike, and would push the rest of the page out of reach. */
+function rowLimit({ isTrouble, isWhole }, view) {
+    const isPhone = matchMedia('(max-width: 800px)').matches;
+    const isFolded = (isTrouble || (isWhole && isPhone)) && !view.isWall && view !== unfolded;
+    return isFolded ? FOLDED[isPhone ? 'phone' : 'desktop'] : Infinity;
 }
 
 function isDown({ state, maintenance }) {
@@ -51,12 +69,24 @@ function isDown({ state, maintenance }) {
 function sortByUrgency(targets) {
     const isEmpty = ({ pings, behind, address, target }) => pings?.answered === 0 && !behind && address?.includes(target);
     const isNetwork = targets.filter(isEmpty).length > Math.max(FEW, targets.length / 2);
-    const rank = (target) => (isNetwork && isEmpty(target) ? 3 : isDown(target) ? 0 : target.lossy ? 1 : 2);
+    const rank = (target) => (isNetwork && isEmpty(target) ? 3 : isDown(target) ? 0 : target.lossy || target.slow ? 1 : 2);
     targets.sort((one, other) => rank(one) - rank(other) || one.behind - other.behind);
 }
 
 /** Lists these hosts. */
-export function showHosts(page, view) {
+export function showHosts(page, view, incidents) {
+    const targets = page.targets.map((target) => withSlowness(target, incidents));
+    if (page.isWhole) {
+        sortByUrgency(targets);
+    }
+    const shown = targets.slice(0, rowLimit(page, view));
+    unfold.hidden = shown.length === targets.length;
+    unfold.textContent = `Show ${number(targets.length - shown.length)} more`;
+    unfold.onclick = () => {
+        unfolded = view;
+        showHosts(page, view, incidents);
+        rows.children[shown.length].querySelector('a').focus();
+    };
     const isFiltered = view.group || view.label || view.state || view.text || view.maintenance;
     const all = isFiltered ? element('a', { href: addressOf({ isWall: view.isWall }) }, 'show all') : '';
     update(title, [[location.search + page.isTrouble, () => element('span', {}, heading(view, page.isTrouble), ' ', all)]]);
@@ -64,9 +94,9 @@ export function showHosts(page, view) {
     head.parentElement.hidden = page.targets.length === 0;
     const signature = ({ group, target, state, behind, since, cause, flapping, lossy, loss, maintenance, paging, rtt_seconds: rtt }) =>
         [rtt === null && loss === null, group, target, state, behind, since, cause, flapping, lossy && loss, maintenance, JSON.stringify(paging), location].join();
-    showMeasuredRows(rows, page.targets, signature, (target) => row(target, view));
+    showMeasuredRows(rows, shown, signature, (target) => row(target, view));
     const none = isFiltered ? 'None.' : 'No host is down.';
-    const more = page.next ? `These are the ${view.sort ? 'worst' : 'newest'} ${number(LISTED)}. A group, a state or a search shows others.` : '';
+    const more = page.next && unfold.hidden ? `These are the ${view.sort ? 'worst' : 'newest'} ${number(LISTED)}. A group, a state or a search shows others.` : '';
     note.textContent = page.targets.length === 0 || (page.isWhole && !isFiltered && !page.targets.some(isDown)) ? none : more;
 }
 
@@ -92,9 +122,9 @@ function row(target, view) {
     return element(
         'tr',
         { className: maintenance === null || view.maintenance ? '' : 'maintenance' },
-        element('td', {}, stateMark(shownState(target))),
+        element('td', {}, hostMark(target)),
         element('th', { scope: 'row' }, name, ' ', view.group ? '' : inGroup),
-        element('td', {}, since(target)),
+        element('td', {}, since(target.slow ?? target)),
         // A silent host has no figures, and a long explanation.
         element('td', { className: 'why', colSpan: target.rtt_seconds === null && loss === null ? 4 : 1 }, why, ...(target.paging && maintenance === null ? ['. ', pagingSentence(target.paging)] : [])),
         ...measureCells(target),

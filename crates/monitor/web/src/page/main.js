@@ -4,8 +4,10 @@ import { addressOf, currentView, followAddress, go } from './address.js';
 import { Problem, abandon, ask, askIfChanged } from './api.js';
 import { showBanners, showSilence } from './banners.js';
 import * as cluster from './cluster.js';
+import { clearFailures, drawPart } from './failures.js';
 import * as features from './features.js';
 import { Group } from './fleet.js';
+import { findHost } from './hosts.js';
 import * as incident from './incident.js';
 import * as incidents from './incidents.js';
 import * as maintenance from './maintenance.js';
@@ -103,8 +105,8 @@ function show(answers) {
     answered = new Date();
     let content;
     [report, content] = answers;
-    showBanners(report);
-    showNavigation(report, view);
+    drawPart('the warnings', () => showBanners(report));
+    drawPart('the header', () => showNavigation(report, view));
     if (content instanceof Problem) {
         problem.textContent = content.message;
     } else {
@@ -113,7 +115,7 @@ function show(answers) {
             // Meanwhile the map had no width.
             showFleet();
         }
-        PAGES[view.page].show(content, view, report);
+        drawPart('this view', () => PAGES[view.page].show(content, view, report));
     }
 }
 
@@ -125,7 +127,7 @@ function showFleet() {
     const behind = groups.reduce((sum, group) => sum + group.counts.down, 0);
     document.title = `${view.target ?? (behind ? `${dead + behind} down` : dead ? `${dead} dead` : 'heartprobe')} · ${location.host}`;
     if (view.page === 'fleet') {
-        overview.showGroups(groups, view);
+        drawPart('the states of hosts', () => overview.showGroups(groups, view));
     }
 }
 
@@ -138,6 +140,7 @@ function showView() {
     }
     search.placeholder = view.page === 'services' ? 'Search services' : 'Search hosts';
     fleet.hidden = view.page !== 'fleet';
+    fleet.classList.toggle('searched', Boolean(view.text));
     page.hidden = !fleet.hidden;
     if (view.page !== before.page || view.target !== before.target || view.incident !== before.incident) {
         page.replaceChildren();
@@ -145,6 +148,7 @@ function showView() {
         page.focus();
     }
     problem.textContent = '';
+    clearFailures();
     showFleet();
     abandon();
     look();
@@ -155,6 +159,22 @@ search.addEventListener('input', () => {
     // Back leads to where the search began.
     go(addressOf({ ...others, text: search.value.trim() }), Boolean(view.text));
 });
+search.addEventListener('keydown', async ({ key, isComposing }) => {
+    const searched = view;
+    if (key !== 'Enter' || isComposing || view.page !== 'fleet' || !view.text) {
+        return;
+    }
+    // The list makes the same request, and shows its errors.
+    const host = await findHost(view).catch(() => null);
+    if (view === searched) {
+        // This closes a phone's keyboard.
+        fleet.focus({ preventScroll: true });
+        if (host) {
+            go(addressOf(host));
+        }
+    }
+});
+document.querySelector('#skip').addEventListener('click', () => (fleet.hidden ? page : fleet).focus());
 document.addEventListener('keydown', (event) => {
     if (event.key === '/' && document.activeElement !== search) {
         event.preventDefault();

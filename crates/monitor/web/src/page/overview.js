@@ -5,6 +5,7 @@ import { askChanges, showChanges } from './changes.js';
 import { askCommon, showCommon } from './common.js';
 import { showCounts } from './counts.js';
 import { delayReader, figureTexts, showDelays } from './delays.js';
+import { answerOf, drawPart } from './failures.js';
 import { askHosts, showHosts } from './hosts.js';
 import { askHeadlines, showHeadlines } from './incidents.js';
 import { showMap } from './map.js';
@@ -33,33 +34,46 @@ const [askDelays, askFleetDelays] = [delayReader(), delayReader()];
 const zonesKey = (view) => JSON.stringify([arrangement(view), view.group, view.label, view.heat]);
 
 /** Asks for what is listed below the map. */
-export function load(view, _, monitor) {
+export async function load(view, _, monitor) {
     const zones = monitor.then(() => askZones(view));
     const delays = askDelays(view);
     const hosts = delays.then(({ targets }) => askHosts(view, targets));
     const ofGroups = view.group && !view.label ? askFleetDelays({}) : delays;
     // The usual range depends on the monitor.
     const [smoke, grid, sites] = [askSmoke, askGrid, askSites].map((askFor) => monitor.then(() => askFor(view)));
-    return Promise.all([hosts, askCommon(view), askChanges(view), askHeadlines(view), zones, smoke, grid, delays, ofGroups, sites]);
+    const results = await Promise.allSettled([hosts, askCommon(view), askChanges(view), askHeadlines(view), zones, smoke, grid, delays, ofGroups, sites]);
+    // A mistake in the address concerns the whole view.
+    const refusal = results.find(({ reason }) => [400, 404].includes(reason?.cause));
+    if (refusal) {
+        throw refusal.reason;
+    }
+    return results;
 }
 
-/** Shows the lists. */
+/** Shows the lists. Each part fails only with its own request. */
 export function show([hosts, common, changes, incidents, zones, smoke, grid, delays, ofGroups], view) {
-    const zone = view.label && smoke?.report?.scope ? zoneNamed(smoke.report.scope) : [];
-    showPlace(view, zone);
-    showHeadlines(incidentsIn(incidents, zone, smoke?.report?.incidents ?? []));
-    showArrangements(view);
-    known = zones && { zones, key: zonesKey(view) };
-    showZones(view);
-    showSites(zones ?? [], incidents.incidents);
-    update(graph, [[smokeSignature(smoke), () => smokeSection(smoke, counts.parentElement.clientWidth)]]);
-    update(graphs, [[gridSignature(grid), () => gridSection(grid, counts.parentElement.clientWidth)]]);
-    showHosts(hosts, view);
-    showDelays(delays, hosts.isTrouble);
-    figures = new Map(ofGroups.groups.map((group) => [group.group, group]));
-    listGroups(listed, view);
-    showCommon(common);
-    showChanges(changes);
+    const report = smoke.value?.report;
+    const zone = view.label && report?.scope ? zoneNamed(report.scope) : [];
+    const open = incidents.value?.incidents ?? [];
+    const width = counts.parentElement.clientWidth;
+    drawPart('the heading', () => showPlace(view, zone));
+    drawPart('the incidents', () => showHeadlines(incidentsIn(answerOf(incidents), zone, report?.incidents ?? [])));
+    drawPart('the map', () => {
+        showArrangements(view);
+        known = answerOf(zones) && { zones: zones.value, key: zonesKey(view) };
+        showZones(view);
+    });
+    showSites({ zones: zones.value ?? [], groups: listed, hosts: hosts.value?.targets ?? [], incidents: open });
+    drawPart('the graph', () => update(graph, [[smokeSignature(answerOf(smoke)), () => smokeSection(smoke.value, width)]]));
+    drawPart('the small graphs', () => update(graphs, [[gridSignature(answerOf(grid)), () => gridSection(grid.value, width)]]));
+    drawPart('the hosts', () => showHosts(answerOf(hosts), view, open));
+    drawPart('the delays', () => showDelays(answerOf(delays), hosts.value?.isTrouble));
+    drawPart('the groups', () => {
+        figures = new Map(answerOf(ofGroups).groups.map((group) => [group.group, group]));
+        listGroups(listed, view);
+    });
+    drawPart('the common labels', () => showCommon(answerOf(common)));
+    drawPart('the changes', () => showChanges(answerOf(changes)));
 }
 
 /** Shows the states of all hosts: as numbers, as a map, and by group. */
@@ -104,7 +118,7 @@ function listGroups(groups, view) {
     const share = (group) => group.notUp / Math.max(1, group.hosts.length);
     const worstFirst = [...groups].sort((one, other) => share(other) - share(one));
     const row = (group) => {
-        const link = element('a', { href: addressOf({ ...view, group: group.name }) }, group.name);
+        const link = element('a', { href: addressOf({ ...view, group: group.name }), title: group.name }, group.name);
         const cells = [group.notUp, group.hosts.length].map((count) => element('td', {}, number(count)));
         return element('tr', {}, element('th', { scope: 'row' }, link), ...cells, ...figureTexts().map(() => element('td', { className: 'figure' })));
     };

@@ -2,11 +2,13 @@
 
 import { addressOf, keepRange } from './address.js';
 import { choice, withParameters } from './choices.js';
+import { drawPart } from './failures.js';
 import { lossText } from './measures.js';
-import { rackLinks, racksOf } from './racks.js';
+import { stateOfRow } from './site-state.js';
 import { askHistory, fitted, historyParameters } from './smoke.js';
 import { gridSignature, pages } from './smoke-grid.js';
 import { recordedMillis, smallPlot } from './smoke-plot.js';
+import { stateMark } from './states.js';
 import { element, number, update } from './text.js';
 import { markedTime, rangeChoices } from './time-range.js';
 import { wallTime } from './time-zone.js';
@@ -55,16 +57,15 @@ export async function askSites(view) {
 
 /**
  * Shows the rows.
- * @param {import('./racks.js').Zone[]} zones Those of the map.
- * @param {import('./incidents.js').Incident[]} incidents The open ones.
+ * @param {import('./site-state.js').Present} present
  */
-export function showSites(zones, incidents) {
-    request.draw = () => draw(zones, incidents);
+export function showSites(present) {
+    request.draw = () => drawPart('the graphs', () => draw(present));
     request.draw();
 }
 
 /** @type {typeof showSites} */
-function draw(zones, incidents) {
+function draw(present) {
     const { answer, pending } = request;
     // The rows of the last range stay until the next ones arrive, so that the page does not jump.
     parent.ariaBusy = String(Boolean(pending && !answer));
@@ -78,9 +79,10 @@ function draw(zones, incidents) {
     }
     const report = fitted(answer.report, answer.report.graphs);
     const graphs = inOrder(report);
-    parent.querySelectorAll('.racks').forEach((list, at) => {
-        const [site] = graphs[at].zone;
-        update(list, site ? rackLinks(racksOf(site, zones, incidents), addressOfGraph(graphs[at])) : []);
+    parent.querySelectorAll('.faults').forEach((list, at) => {
+        const { isDead, faults } = stateOfRow(graphs[at], present);
+        list.closest('li')?.classList.toggle('outage', isDead);
+        update(list, faults.map(([state, text], place) => [place + text, () => stateMark(state, text)]));
     });
     // Only the style sheet knows how wide a graph is. A hidden one has no width.
     parent.querySelectorAll('.site-plot').forEach((link, at) => {
@@ -140,7 +142,7 @@ function foot(report, { order: chosen = 'troubled', skip = '0' }) {
 }
 
 /**
- * Returns a row without its graph and its racks.
+ * Returns a row without its graph and its faults.
  * @param {Graph} graph
  * @param {Report} report
  * @returns {HTMLElement}
@@ -151,9 +153,8 @@ function row(graph, report) {
     return element(
         'li',
         {},
-        element('div', { className: 'site-figures' }, element('a', { href }, kind + nameOf(graph)), moment(graph, report), overall(graph)),
+        element('div', { className: 'site-figures' }, element('a', { href }, kind + nameOf(graph)), element('span', { className: 'faults' }), moment(graph, report), overall(graph)),
         element('a', { className: 'site-plot', href, ariaHidden: true, tabIndex: -1 }),
-        element('div', { className: 'racks' }),
     );
 }
 

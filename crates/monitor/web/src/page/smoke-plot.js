@@ -340,7 +340,7 @@ function describeAll(steps) {
     }
     const mean = losses.reduce((sum, loss) => sum + loss) / losses.length;
     const loss = mean > 0 ? `loss ${percent(mean)}, at worst ${percent(Math.max(...losses))}` : 'no loss';
-    return `Median ${recordedMillis(quantile(medians, 0.5))}, highest median ${recordedMillis(Math.max(...medians))} · ${loss}`;
+    return `Median ${recordedMillis(quantile(medians, 0.5))}, highest median ${recordedMillis(Math.max(...medians))} · ${loss} in the graph’s period`;
 }
 
 /**

@@ -50,6 +50,11 @@ export function stateName(state) {
     return state === 'down' ? 'down behind a dead parent' : state;
 }
 
+/** Shows the state of a host, which `withSlowness` may have marked. */
+export function hostMark(host) {
+    return host.slow ? stateMark('overloaded', 'slow') : stateMark(shownState(host));
+}
+
 /** Shows a state with its colour, by its own name or by another text. */
 export function stateMark(state, text = state) {
     return element('span', { className: `state ${state}` }, text);

@@ -4,11 +4,14 @@ import { addressOf, selectorOf } from './address.js';
 import { ask } from './api.js';
 import { maintenanceCommand } from './command.js';
 import { lastEvents } from './events.js';
+import { answerOf, drawPart } from './failures.js';
+import { askHeadlines } from './incidents.js';
 import { delayText, jitterText, lossText } from './measures.js';
 import { pagingSentence } from './paging.js';
 import { pings } from './pings.js';
+import { withSlowness } from './slow.js';
 import { askSmoke, smokeSection, smokeSignature } from './smoke.js';
-import { shownState, stateAfter, stateMark } from './states.js';
+import { hostMark, stateAfter, stateMark } from './states.js';
 import { list, table } from './table.js';
 import { duration, element, milliseconds, number, showParts, since } from './text.js';
 import { timeline } from './timeline.js';
@@ -32,7 +35,8 @@ export async function load(view, fleet, monitor) {
     if (!found && !changes.length) {
         throw missing.problem;
     }
-    return { found, changes, smoke };
+    const [open] = await Promise.allSettled([found?.state === 'up' ? askHeadlines(view) : null]);
+    return { found: found && withSlowness(found, open.value?.incidents ?? []), changes, smoke, open };
 }
 
 /** Returns the target with this path, or `null` if the monitor does not have it. */
@@ -50,7 +54,8 @@ async function find(path, fleet) {
 }
 
 /** Shows what was answered. */
-export function show({ found, changes, smoke }, { group, target }, monitor) {
+export function show({ found, changes, smoke, open }, { group, target }, monitor) {
+    drawPart('the incidents', () => answerOf(open));
     const name = [
         [group, () => element('nav', { ariaLabel: 'Group' }, element('a', { href: addressOf({ group }) }, group))],
         [target, () => element('h1', {}, target)],
@@ -83,15 +88,15 @@ export function show({ found, changes, smoke }, { group, target }, monitor) {
 function verdict(found) {
     const maintenance = found.maintenance === null ? '' : ` In maintenance: ${found.maintenance}.`;
     const flapping = found.flapping ? ' It goes down again and again.' : '';
-    const lossy = found.lossy ? ` It is lossy: ${Math.round(100 * found.loss)} % of its last pings were lost.` : '';
+    const lossy = found.lossy ? ` It is lossy: ${Math.round(100 * found.loss)} % of its last 60 pings were lost.` : '';
     const mtu = found.mtu_limit ? ` Packets above ${found.mtu_limit} bytes are lost.` : '';
     const elsewhere = found.elsewhere ? ' Only other monitors observe it. Their pages tell more.' : '';
     return element(
         'p',
         { className: 'verdict' },
-        stateMark(shownState(found)),
+        hostMark(found),
         ' since ',
-        since(found),
+        since(found.slow ?? found),
         `: ${found.cause}.${lossy}${mtu}${flapping}${maintenance}${elsewhere}`,
         ...(found.paging ? [element('br'), pagingSentence(found.paging)] : []),
     );
@@ -113,7 +118,7 @@ function properties(found) {
         ['spent in the host', hostTime(found)],
         ['usual round trip', found.usual_rtt_seconds !== null && milliseconds(found.usual_rtt_seconds)],
         ['jitter', jitterText(found)],
-        ['loss', lossText(found.loss)],
+        ['loss', found.loss !== null && `${lossText(found.loss)} of the last 60 pings, without outages`],
         ['round trips', rtt && Object.entries(rtt).map(within).join(', ')],
         ['pings', pings && `${number(pings.sent)} sent, ${number(pings.answered)} answered, ${number(pings.late)} of these late`],
         ['paths', path && `from port ${path.source_port} ${percent(path.loss)} are lost, more than from others`],

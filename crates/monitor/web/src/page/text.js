@@ -33,8 +33,17 @@ export function showParts(parent, parts) {
     const withoutAges = (name, value) => (name.endsWith('age_seconds') ? undefined : value);
     update(
         parent,
-        parts.map(([data, create], place) => [place + JSON.stringify(data, withoutAges), create]),
+        parts.map(([data, create], place) => [place + JSON.stringify(data, withoutAges), () => partOrError(create)]),
     );
+}
+
+function partOrError(create) {
+    try {
+        return create();
+    } catch (error) {
+        console.error(error);
+        return element('p', { className: 'failure', role: 'alert' }, `Cannot show this part: ${error.message}`);
+    }
 }
 
 /** Writes a number with commas: 1,048,576. */

@@ -1,0 +1,56 @@
+// What is wrong now in a row of the front screen. Its graph is up to a minute behind.
+
+import { shownState } from './states.js';
+import { number } from './text.js';
+
+/** @typedef {{ name: string, labels?: string[][], hosts: Uint8Array, counts: Record<string, number> }} Part A group or a zone. */
+/** @typedef {{ group: string, target: string, state: string, behind: boolean, maintenance: ?string }} Host */
+/** @typedef {{ zones: Part[], groups: Part[], hosts: Host[], incidents: import('./incidents.js').Incident[] }} Present */
+
+/** How many symptoms a row names. */
+const LISTED = 3;
+
+/** @type {Record<string, string>} The incidents that change no verdict. */
+const SYMPTOMS = { loss: 'lossy', slow: 'slow', mtu: 'MTU' };
+
+/**
+ * Returns the colour and the text of each fault, and whether most hosts are down.
+ * @param {import('./smoke-grid.js').Graph} graph
+ * @param {Present} present
+ * @returns {{ isDead: boolean, faults: string[][] }}
+ */
+export function stateOfRow(graph, present) {
+    const [down, total] = countDown(graph, present);
+    const outage = down > 0 ? [['dead', graph.target ? 'down now' : `${number(down)} of ${number(total)} down now`]] : [];
+    const symptoms = symptomsOf(graph, present.incidents);
+    const more = symptoms.length > LISTED ? [`${number(symptoms.length - LISTED)} more`] : [];
+    return { isDead: 2 * down > total, faults: [...outage, ...[...symptoms.slice(0, LISTED), ...more].map((text) => ['overloaded', text])] };
+}
+
+/**
+ * @param {import('./smoke-grid.js').Graph} graph
+ * @param {Present} present
+ * @returns {number[]} How many hosts are down outside of maintenance, and how many there are.
+ */
+function countDown({ zone: [site], group, target }, { zones, groups, hosts }) {
+    if (target) {
+        const host = hosts.find((one) => one.group === group && one.target === target);
+        return [Number(host?.maintenance === null && ['dead', 'down'].includes(shownState(host))), 1];
+    }
+    const parts = site ? zones.filter(({ labels }) => labels?.[0]?.[1] === site[1]) : groups.filter(({ name }) => name === group);
+    return parts.reduce(([down, total], part) => [down + part.counts.dead + part.counts.down, total + part.hosts.length], [0, 0]);
+}
+
+/**
+ * Returns texts such as `r01 lossy`, or only `lossy` if the incident is that of the whole row.
+ * @param {import('./smoke-grid.js').Graph} graph
+ * @param {Present['incidents']} incidents
+ * @returns {string[]}
+ */
+function symptomsOf({ zone: [site], group, target }, incidents) {
+    const [name, value] = site ?? (target ? ['target', `${group}/${target}`] : ['group', group]);
+    const whole = `${name}=${value}`;
+    return incidents
+        .filter(({ kind, until, scope, labels }) => kind in SYMPTOMS && !until && (scope === whole || labels[name] === value))
+        .map(({ kind, scope }) => (scope === whole ? SYMPTOMS[kind] : `${scope.split('=').at(-1)} ${SYMPTOMS[kind]}`));
+}

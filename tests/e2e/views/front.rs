@@ -1,0 +1,93 @@
+//! The front screen during the outage of a site.
+
+use heartprobe_tests::{browser::Browser, daemon::Daemon, net::Net, require_root};
+use serde_json::json;
+
+use crate::views::page::assert_quiet;
+
+/// No host of fra replies.
+const CONFIG: &str = "topology: [site]
+defaults: {probe: icmp, interval: 1s, timeout: 900ms, late_after: 900ms}
+groups:
+- {name: storage, labels: {site: ams}, targets: [198.19.0.0/26]}
+- {name: switches, labels: {site: fra}, targets: [198.18.64.0/27]}";
+
+/// What Chromium reports with `TZ=:/etc/localtime`.
+const UNNAMED_ZONE: &str =
+    "Intl.DateTimeFormat.prototype.resolvedOptions = () => ({ timeZone: 'Etc/Unknown' });";
+
+#[test]
+fn dead_site_is_readable_on_a_phone() {
+    require_root!("chromium", "chromedriver");
+    let net = Net::new();
+    let _daemon = Daemon::run(&net.monitor, CONFIG);
+    let browser = Browser::start(&net.monitor);
+    let shows = |selector: &str, pattern: &str| {
+        browser.until(&format!(
+            "/{pattern}/s.test(document.querySelector('{selector}')?.innerText)"
+        ));
+    };
+    let front = format!("http://{}/", Daemon::web());
+    browser.set_time_zone("Asia/Kolkata");
+    browser.run_before_pages(UNNAMED_ZONE);
+    browser.emulate(390, "light");
+    browser.open(&front);
+    shows("#headlines", r"down since \d\d:\d\d(?! UTC)");
+    shows("#zone", r"\+05:30");
+    shows(".sites .outage", "^fra.*30 of 30 down");
+    browser.until("document.documentElement.scrollHeight < 4000");
+    browser.write("#skip", "\u{E007}");
+    browser.until("document.activeElement.id === 'fleet'");
+    browser.write("#unfold", "\u{E007}");
+    browser.until("document.querySelector('#hosts tbody').rows.length === 92");
+
+    // Ten other names begin with this one.
+    browser.write("#search", "198.19.0.1");
+    browser.until("document.querySelector('#hosts').offsetTop < 400");
+    browser.write("#search", "\u{E007}");
+    browser.until("location.pathname === '/targets/storage/198.19.0.1'");
+    assert_sites_do_not_wrap_into_each_other(&browser);
+    assert_only_hosts_of_a_slow_incident_are_slow(&browser);
+    assert_sentence_has_one_zone(&browser);
+    assert_quiet(&browser);
+
+    browser.block(&["*/api/v1/incidents*"]);
+    browser.open(&front);
+    shows("#failures", "Cannot update the incidents");
+    shows("#hosts", "198.18.64.");
+    browser.block(&[]);
+    shows("#failures", "^$");
+}
+
+fn assert_sites_do_not_wrap_into_each_other(browser: &Browser<'_>) {
+    let mixed = browser.run_async(
+        "const { arrange } = await import(new URL('page/layout.js', document.baseURI));
+         const sites = ['a', 'b', 'c'].flatMap((site) => Array(10).fill(site));
+         return [366, 700, 1400, 2000].filter((width) => {
+             const { blocks, headings } = arrange(Array(30).fill(20), width, 300, 16, sites);
+             const wraps = (one) => blocks.some(({ group, y }) => sites[group] === sites[one.group] && y !== one.y);
+             const shares = (one) => blocks.some(({ group, y }) => sites[group] !== sites[one.group] && y === one.y);
+             return headings.length !== 3 || blocks.some((one) => one.x + one.width > width || wraps(one) && shares(one));
+         });",
+    );
+    assert_eq!(mixed, json!([]));
+}
+
+fn assert_only_hosts_of_a_slow_incident_are_slow(browser: &Browser<'_>) {
+    let causes = browser.run_async(
+        "const { withSlowness } = await import(new URL('page/slow.js', document.baseURI));
+         const incidents = [{ kind: 'slow', scope: 'site=a', labels: { site: 'a' } }];
+         return [['a', 0.128], ['a', 0.088], ['b', 0.128]].map(([site, rtt_seconds]) =>
+             withSlowness({ state: 'up', cause: '', labels: { site }, rtt_seconds, usual_rtt_seconds: 0.087 }, incidents).cause);",
+    );
+    assert_eq!(causes, json!(["128 ms, usually 87", "", ""]));
+}
+
+fn assert_sentence_has_one_zone(browser: &Browser<'_>) {
+    let sentence = browser.run_async(
+        "const { summaryIn } = await import(new URL('page/time-zone.js', document.baseURI));
+         const summary = 'since 23:57 EST; most recovered, noticed at 00:04 EST';
+         return summaryIn({ summary, since: '2027-01-02T04:57:40Z' }, 'Europe/Berlin');",
+    );
+    assert_eq!(sentence, "since 05:57; most recovered, noticed at 06:04");
+}
