@@ -19,10 +19,20 @@ pub fn read(text: &str, group: &mut ImportedGroup) {
             .split_whitespace()
             .take_while(|word| !word.starts_with('#'));
         let words: Vec<_> = words.collect();
+        let skipped_before = group.skipped_hosts;
         if let Err(what) = read_line(&words, group) {
+            if number == 1 && has_title(text) {
+                group.skipped_hosts = skipped_before;
+            }
             group.note(format!("not imported: line {number}: {what}"));
         }
     }
+}
+
+/// Returns whether a list begins with a title above its heading, such as `Network,10.0.0.0/24`.
+fn has_title(text: &str) -> bool {
+    let second = text.lines().nth(1).unwrap_or_default();
+    text.starts_with(char::is_alphabetic) && is_heading(second.trim())
 }
 
 /// Returns what is not imported of a line, and why.
@@ -50,8 +60,18 @@ fn read_line(words: &[&str], group: &mut ImportedGroup) -> Result<(), String> {
     if rest.is_empty() {
         Ok(())
     } else {
+        // An address further on is part of a remark, such as `via 192.0.2.9`.
+        let second = rest.split([' ', ',', ';']).find(|word| !word.is_empty());
+        if let Some(address) = second.filter(|word| is_host_address(word)) {
+            group.count_skipped(address, words.iter().copied());
+        }
         Err(format!("{rest:?} after the host {host}"))
     }
+}
+
+/// Returns whether a word is an IP address other than a netmask.
+fn is_host_address(word: &str) -> bool {
+    word.parse::<IpAddr>().is_ok() && !word.starts_with("255.")
 }
 
 /// Returns whether this word heads a column of hosts.

@@ -105,6 +105,9 @@ pub fn read(text: &str, expected: Expected<'_>, group: &mut ImportedGroup) -> Re
             }
             let secrets = secret_columns(rows.iter().find(|row| row.filled().count() > 1));
             for row in rows {
+                if !row.is_comment() {
+                    group.count_skipped("", row.filled());
+                }
                 skip(row, "its table has no column of addresses", &secrets, group);
             }
         }

@@ -141,14 +141,17 @@ impl ImportedGroup {
         }
     }
 
-    /// Counts a skipped line if it seems to have a new host: its `address` is more than a
-    /// decorated word, or one of its `words` is an IP address.
+    /// Counts a skipped line if it seems to have a new host: its `address` is more than plain
+    /// words with punctuation, or one of its `words` is an IP address.
     pub fn count_skipped<'a>(&mut self, address: &str, mut words: impl Iterator<Item = &'a str>) {
         let without_prefix = |word: &str| word.split('/').next().unwrap_or(word).to_lowercase();
         let is_duplicate =
             self.hosts.contains_key(address) || self.hosts.contains_key(&without_prefix(address));
-        let bare = address.trim_matches(|c: char| !c.is_alphanumeric());
-        let has_host = bare.contains(['.', ':', ',', '['])
+        let is_like_address = |word: &str| {
+            let bare = word.trim_matches(|c: char| !c.is_alphanumeric());
+            bare.contains(['.', ':', ',', '['])
+        };
+        let has_host = address.split_whitespace().any(is_like_address)
             || words.any(|word| without_prefix(word).parse::<IpAddr>().is_ok());
         self.skipped_hosts += usize::from(has_host && !is_duplicate);
     }
