@@ -56,7 +56,7 @@ pub struct HostArgs {
     file: Option<PathBuf>,
 
     /// Time between two pings to a HOST, 10ms to 1h; it is also the timeout, up to 4s [default: 5s,
-    /// or 1s for up to 16 hosts on a terminal, or 256 with -c; the timeout is then 1s]
+    /// or 1s for up to 16 hosts on a terminal; with -c, 1s per 256 hosts, up to 5s; the timeout is then 1s]
     #[arg(short, long, value_name = "DURATION", conflicts_with = "config", value_parser = parse_interval)]
     interval: Option<Duration>,
 
