@@ -87,11 +87,11 @@ impl IncidentsArgs {
                 )
             },
         };
-        let [since, until] = match period::read(self.since.as_deref(), self.until.as_deref(), None)
-        {
-            Ok(period) => period,
-            Err(error) => return Ok(refuse(&error)),
-        };
+        let [since, until] =
+            match period::read_nonempty(self.since.as_deref(), self.until.as_deref(), None) {
+                Ok(period) => period,
+                Err(error) => return Ok(refuse(&error)),
+            };
         let filters = [
             ("since", since),
             ("until", until),

@@ -25,6 +25,25 @@ pub fn read(
     read_at(SystemTime::now(), since, until, zone)
 }
 
+/// Works like [`read`], but refuses an empty period, which would look like one without outages.
+pub fn read_nonempty(
+    since: Option<&str>,
+    until: Option<&str>,
+    zone: Option<&str>,
+) -> anyhow::Result<[Option<String>; 2]> {
+    let now = SystemTime::now();
+    let [since, until] = read_at(now, since, until, zone)?;
+    let parse = |text: &str| moment::parse(text, now).ok();
+    let start = since.as_deref().and_then(parse);
+    if let Some((start, end)) = start.zip(until.as_deref().and_then(parse)) {
+        ensure!(
+            start < end,
+            "--since: expected a time before --until; a date means the start of that day"
+        );
+    }
+    Ok([since, until])
+}
+
 /// Reads a `--since` in local time.
 pub fn start(text: &str) -> anyhow::Result<String> {
     resolve(text, None, Occurrence::LastUntil(SystemTime::now()))
@@ -48,12 +67,6 @@ fn read_at(
     let start = since.as_deref().and_then(parse);
     let until = until.map(|text| resolve(text, zone, start.map_or(last, Occurrence::FirstAfter)));
     let until = until.transpose().context("--until")?;
-    if let Some((start, end)) = start.zip(until.as_deref().and_then(parse)) {
-        ensure!(
-            start < end,
-            "--since: expected a time before --until; a date means the start of that day"
-        );
-    }
     Ok([since, until])
 }
 
@@ -151,9 +164,11 @@ mod tests {
     }
 
     #[test]
-    fn empty_period_is_refused() {
+    fn empty_period_is_refused_only_on_request() {
         for (since, until) in [("2026-01-31", "2026-01-31"), ("1h", "2h")] {
-            let error = in_berlin("2026-01-31T12:00:00Z", since, until).unwrap_err();
+            let (since, until, zone) = (Some(since), Some(until), Some("+05:30"));
+            read(since, until, zone).unwrap();
+            let error = read_nonempty(since, until, zone).unwrap_err();
             assert!(error.to_string().contains("before --until"), "{error}");
         }
     }

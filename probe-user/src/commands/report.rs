@@ -82,11 +82,11 @@ impl ReportArgs {
         } else {
             ("report", self.time_zone.as_deref())
         };
-        let [since, until] = match period::read(self.since.as_deref(), self.until.as_deref(), zone)
-        {
-            Ok(period) => period,
-            Err(error) => return Ok(refuse(&error)),
-        };
+        let [since, until] =
+            match period::read_nonempty(self.since.as_deref(), self.until.as_deref(), zone) {
+                Ok(period) => period,
+                Err(error) => return Ok(refuse(&error)),
+            };
         let filters = [
             (
                 "since",
