@@ -102,10 +102,10 @@ export function load({ group, since: period }) {
 
 /**
  * Lists open and ended incidents.
- * @param {{ incidents: Incident[], next: ?string }} answer
+ * @param {{ incidents: Incident[], next: ?string, missing?: string }} answer
  * @param {{ since: string }} view
  */
-export function show({ incidents, next }, view) {
+export function show({ incidents, next, missing }, view) {
     const chosen = view.since || '7d';
     const period = ([value, name]) =>
         element('a', { href: addressOf({ ...view, since: value }), ariaCurrent: String(value === chosen) }, name);
@@ -115,7 +115,8 @@ export function show({ incidents, next }, view) {
         return [severityMark(incident), incidentLink(incident), symptom(incident), (incident.onset === 'noticed' ? 'noticed at ' : '') + TIME.format(began), lasted];
     };
     const list = (title, wanted) => [wanted, () => table(title, ['Status', 'Scope', 'What', 'Began', 'Lasted'], wanted.map(row))];
-    const note = incidents.length === 0 ? 'No incident in this period.' : next ? `These are the newest ${LISTED}.` : '';
+    const extent = incidents.length === 0 ? 'No incident in this period.' : next ? `These are the newest ${LISTED}.` : '';
+    const note = missing ? `Note: ${missing}.` : extent;
     showParts(page, [
         [0, () => element('h1', {}, 'Incidents')],
         [chosen, () => element('nav', { className: 'choices', ariaLabel: 'Period' }, 'Last', ...Object.entries(PERIODS).map(period))],
