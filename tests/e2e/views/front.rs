@@ -43,13 +43,19 @@ fn dead_site_is_readable_on_a_phone() {
 
     // Ten other names begin with this one.
     browser.write("#search", "198.19.0.1");
-    browser.until("document.querySelector('#hosts').offsetTop < 400");
+    browser.until(
+        "['#headlines', '#hosts', '#totals'].map((id) => document.querySelector(id).offsetTop)
+            .every((top, at, tops) => at === 0 || tops[at - 1] < top)",
+    );
     browser.write("#search", "\u{E007}");
     browser.until("location.pathname === '/targets/storage/198.19.0.1'");
     assert_sites_do_not_wrap_into_each_other(&browser);
     assert_only_hosts_of_a_slow_incident_are_slow(&browser);
     assert_sentence_has_one_zone(&browser);
     assert_quiet(&browser);
+
+    browser.open(&format!("{front}?by=groups"));
+    shows(".sites .outage", "^fra.*30 of 30 down");
 
     browser.block(&["*/api/v1/incidents*"]);
     browser.open(&front);

@@ -47,10 +47,14 @@ export async function askHosts({ group, label, state, text, maintenance, sort },
     return { ...page, isTrouble, isWhole };
 }
 
+function isExactMatch({ target }, { text }) {
+    return target.toLowerCase() === text.toLowerCase();
+}
+
 /** Returns the host that a search means: the only one with that name, or the only match. */
 export async function findHost(view) {
     const { targets } = await askHosts(view, Infinity);
-    const named = targets.filter(({ target }) => target.toLowerCase() === view.text.toLowerCase());
+    const named = targets.filter((host) => isExactMatch(host, view));
     return [named, targets].find((hosts) => hosts.length === 1)?.[0];
 }
 
@@ -78,6 +82,8 @@ export function showHosts(page, view, incidents) {
     const targets = page.targets.map((target) => withSlowness(target, incidents));
     if (page.isWhole) {
         sortByUrgency(targets);
+    } else if (view.text && !view.sort) {
+        targets.sort((one, other) => isExactMatch(other, view) - isExactMatch(one, view));
     }
     const shown = targets.slice(0, rowLimit(page, view));
     unfold.hidden = shown.length === targets.length;

@@ -35,9 +35,10 @@ const zonesKey = (view) => JSON.stringify([arrangement(view), view.group, view.l
 
 /** Asks for what is listed below the map. */
 export async function load(view, _, monitor) {
-    const zones = monitor.then(() => askZones(view));
+    // The rows of sites need the zones even if the map shows groups.
+    const zones = monitor.then(() => askZones(isByZone(view) ? view : { ...view, by: '' }));
     const delays = askDelays(view);
-    const hosts = delays.then(({ targets }) => askHosts(view, targets));
+    const hosts = delays.catch(() => ({ targets: Infinity })).then(({ targets }) => askHosts(view, targets));
     const ofGroups = view.group && !view.label ? askFleetDelays({}) : delays;
     // The usual range depends on the monitor.
     const [smoke, grid, sites] = [askSmoke, askGrid, askSites].map((askFor) => monitor.then(() => askFor(view)));
@@ -60,7 +61,7 @@ export function show([hosts, common, changes, incidents, zones, smoke, grid, del
     drawPart('the incidents', () => showHeadlines(incidentsIn(answerOf(incidents), zone, report?.incidents ?? [])));
     drawPart('the map', () => {
         showArrangements(view);
-        known = answerOf(zones) && { zones: zones.value, key: zonesKey(view) };
+        known = answerOf(zones) && isByZone(view) ? { zones: zones.value, key: zonesKey(view) } : null;
         showZones(view);
     });
     showSites({ zones: zones.value ?? [], groups: listed, hosts: hosts.value?.targets ?? [], incidents: open });

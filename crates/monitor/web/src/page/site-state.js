@@ -1,9 +1,9 @@
 // What is wrong now in a row of the front screen. Its graph is up to a minute behind.
 
-import { shownState } from './states.js';
+import { SHOWN_NOT_UP, shownState } from './states.js';
 import { number } from './text.js';
 
-/** @typedef {{ name: string, labels?: string[][], hosts: Uint8Array, counts: Record<string, number> }} Part A group or a zone. */
+/** @typedef {{ name: string, labels?: string[][], hosts: Uint8Array, counts: Record<string, number>, notUp: number, inMaintenance: number }} Part A group or a zone. */
 /** @typedef {{ group: string, target: string, state: string, behind: boolean, maintenance: ?string }} Host */
 /** @typedef {{ zones: Part[], groups: Part[], hosts: Host[], incidents: import('./incidents.js').Incident[] }} Present */
 
@@ -20,8 +20,11 @@ const SYMPTOMS = { loss: 'lossy', slow: 'slow', mtu: 'MTU' };
  * @returns {{ isDead: boolean, faults: string[][] }}
  */
 export function stateOfRow(graph, present) {
-    const [down, total] = countDown(graph, present);
+    const [down, notUp, total] = countHosts(graph, present);
     const outage = down > 0 ? [['dead', graph.target ? 'down now' : `${number(down)} of ${number(total)} down now`]] : [];
+    if (notUp > down) {
+        outage.push(['critical', graph.target ? 'not up' : `${number(notUp - down)}${down > 0 ? ' more' : ''} not up`]);
+    }
     const symptoms = symptomsOf(graph, present.incidents);
     const more = symptoms.length > LISTED ? [`${number(symptoms.length - LISTED)} more`] : [];
     return { isDead: 2 * down > total, faults: [...outage, ...[...symptoms.slice(0, LISTED), ...more].map((text) => ['overloaded', text])] };
@@ -30,15 +33,19 @@ export function stateOfRow(graph, present) {
 /**
  * @param {import('./smoke-grid.js').Graph} graph
  * @param {Present} present
- * @returns {number[]} How many hosts are down outside of maintenance, and how many there are.
+ * @returns {number[]} Of the hosts outside of maintenance: those down, those not up, and all.
  */
-function countDown({ zone: [site], group, target }, { zones, groups, hosts }) {
+function countHosts({ zone: [site], group, target }, { zones, groups, hosts }) {
     if (target) {
         const host = hosts.find((one) => one.group === group && one.target === target);
-        return [Number(host?.maintenance === null && ['dead', 'down'].includes(shownState(host))), 1];
+        const state = host?.maintenance === null ? shownState(host) : '';
+        return [Number(['dead', 'down'].includes(state)), Number(SHOWN_NOT_UP.includes(state)), 1];
     }
     const parts = site ? zones.filter(({ labels }) => labels?.[0]?.[1] === site[1]) : groups.filter(({ name }) => name === group);
-    return parts.reduce(([down, total], part) => [down + part.counts.dead + part.counts.down, total + part.hosts.length], [0, 0]);
+    return parts.reduce(
+        ([down, notUp, total], part) => [down + part.counts.dead + part.counts.down, notUp + part.notUp, total + part.hosts.length - part.inMaintenance],
+        [0, 0, 0],
+    );
 }
 
 /**
