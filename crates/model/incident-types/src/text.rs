@@ -12,6 +12,9 @@ pub const NAMELY: &str = "namely ";
 #[doc(hidden)]
 pub const INCLUDING: &str = ", including ";
 
+/// Once an incident has lasted this long (ms), a time of day no longer says which day is meant.
+const DATES_AFTER: u64 = 20 * 3_600_000;
+
 /// What texts and links depend on.
 #[derive(Clone, Debug)]
 pub struct Locale {
@@ -25,10 +28,23 @@ impl Locale {
     /// Returns the time of day with the zone, for a time in ms since the Unix epoch.
     #[doc(hidden)]
     pub fn time_of_day(&self, time: u64) -> String {
+        self.time(time, false)
+    }
+
+    fn time(&self, time: u64, has_date: bool) -> String {
         let time = Timestamp::from_millisecond(time as i64).unwrap_or_default();
         time.to_zoned_datetime(self.zone.clone())
-            .strftime("%H:%M %Z")
+            .strftime(if has_date { "%F %H:%M %Z" } else { "%H:%M %Z" })
             .to_string()
+    }
+
+    /// Returns the start for a sentence. `since_text` is a label of alerts, so it never changes.
+    fn start(&self, headline: &Headline, has_date: bool) -> String {
+        if has_date {
+            self.time(headline.since, true)
+        } else {
+            headline.since_text.clone()
+        }
     }
 
     /// Gives a new headline its id, its link and its time of day.
@@ -46,35 +62,36 @@ impl Locale {
 
     /// Writes the summary and the note of an incident. `detail` is what is wrong now with a job or a path.
     #[doc(hidden)]
-    pub fn describe(&self, incident: &mut Incident, detail: &str) {
+    pub fn describe(&self, incident: &mut Incident, detail: &str, now: u64) {
+        let has_dates = needs_dates(incident, now);
         let headline = &incident.headline;
-        let (scope, since) = (headline.scope_text(), &headline.since_text);
+        let (scope, since) = (headline.scope_text(), self.start(headline, has_dates));
         let repeats = repeats(incident);
         let mut summary = match (&headline.scope, incident.recovered, &repeats) {
             (scope, None, _) if scope.finding().is_some() => detail.to_owned(),
             (scope, Some(end), _) if scope.finding().is_some() => {
-                format!("{detail}; ended at {}", self.time_of_day(end))
+                format!("{detail}; ended at {}", self.time(end, has_dates))
             }
             (_, end, _) if headline.short_group().is_some() => {
                 match end.filter(|_| incident.withdrawn == 0) {
                     Some(end) => format!(
                         "{scope}: {}, from {since} to {}",
                         headline.cause,
-                        self.time_of_day(end)
+                        self.time(end, has_dates)
                     ),
                     None => format!("{scope}: {detail}, since {since}"),
                 }
             }
             (IncidentScope::Mesh(_), None, _) => format!("{scope}: {detail}, since {since}"),
             (IncidentScope::Mesh(_), Some(end), _) => {
-                let end = self.time_of_day(end);
+                let end = self.time(end, has_dates);
                 format!("{scope}: {}, from {since} to {end}", headline.cause)
             }
             (_, _, Some(restarts)) if headline.pattern == Pattern::Restarts => {
                 format!("{scope}: {restarts}, since {since}")
             }
-            (_, _, Some(flaps)) => format!("{}; {flaps}", self.hosts_summary(incident)),
-            (_, _, None) => self.hosts_summary(incident),
+            (_, _, Some(flaps)) => format!("{}; {flaps}", self.hosts_summary(incident, has_dates)),
+            (_, _, None) => self.hosts_summary(incident, has_dates),
         };
         if !incident.worst_sites.is_empty() && incident.recovered.is_none() {
             summary = format!("{summary}; worst first: {}", incident.worst_sites);
@@ -95,7 +112,7 @@ impl Locale {
                 Some(_) => (", noticed", eased),
                 None => ("", eased),
             };
-            format!("{part}recovered{noticed} at {}", self.time_of_day(time))
+            format!("{part}recovered{noticed} at {}", self.time(time, has_dates))
         });
         // A resolved alert repeats its last text, which must not reduce an outage to its stragglers.
         if let Some(recovery) = &recovery
@@ -117,9 +134,9 @@ impl Locale {
     }
 
     /// Returns `since 22:05 UTC` or `from 22:05 UTC to 22:13 UTC`, as far as these times are known.
-    fn period(&self, incident: &Incident) -> String {
+    fn period(&self, incident: &Incident, has_dates: bool) -> String {
         let (since, is_noticed) = (
-            &incident.headline.since_text,
+            self.start(&incident.headline, has_dates),
             incident.onset == Some(Timing::Noticed),
         );
         let start = format!(
@@ -129,7 +146,10 @@ impl Locale {
         let until = incident
             .until()
             .filter(|_| incident.withdrawn < incident.peak.max(1));
-        match (until.map(|until| self.time_of_day(until)), incident.ending) {
+        match (
+            until.map(|until| self.time(until, has_dates)),
+            incident.ending,
+        ) {
             (None, _) | (_, Some(Timing::Usual)) => start,
             (Some(until), Some(Timing::Noticed)) => format!("{start}, recovery noticed at {until}"),
             (Some(until), _) if is_noticed => format!("{start}, lasted to {until}"),
@@ -138,7 +158,7 @@ impl Locale {
     }
 
     /// Returns a sentence such as `rack=r7: 81 of 81 hosts down since 22:05 UTC, behind tor-r7`.
-    fn hosts_summary(&self, incident: &Incident) -> String {
+    fn hosts_summary(&self, incident: &Incident, has_dates: bool) -> String {
         let headline = &incident.headline;
         let is_single = headline.is_single();
         let symptom = match (headline.kind, &headline.service) {
@@ -164,7 +184,7 @@ impl Locale {
         let count = incident
             .recovered
             .map_or(incident.affected, |_| incident.peak);
-        let time = self.period(incident);
+        let time = self.period(incident, has_dates);
         if headline.kind == IncidentKind::Unwatched {
             return format!("{}; {} {time}", headline.lasting_cause(), hosts(count));
         }
@@ -217,6 +237,24 @@ impl Locale {
             None => format!("{scope}: {hosts}{symptom} {time}, {cause}"),
         }
     }
+}
+
+fn needs_dates(incident: &Incident, now: u64) -> bool {
+    let end = incident.recovered.unwrap_or(now);
+    end.saturating_sub(incident.headline.since) >= DATES_AFTER
+}
+
+/// Returns whether the summary gives the start without the date that it needs by `now`.
+#[doc(hidden)]
+pub fn lacks_date(incident: &Incident, now: u64) -> bool {
+    let Incident {
+        headline, summary, ..
+    } = incident;
+    needs_dates(incident, now)
+        && headline.scope.finding().is_none()
+        && summary
+            .rsplit_once(&headline.since_text)
+            .is_some_and(|(before, _)| before.ends_with("since ") || before.ends_with("at "))
 }
 
 /// Returns what still holds of the cause of an incident that now has `count` hosts.
@@ -340,7 +378,7 @@ mod tests {
         }
         incident.eased = (2 * incident.affected <= incident.peak).then_some(60_000);
         incident.recovered = incident.eased.filter(|_| incident.affected == 0);
-        locale.describe(&mut incident, "");
+        locale.describe(&mut incident, "", 60_000);
         incident
             .summary
             .replace(" UTC", "")

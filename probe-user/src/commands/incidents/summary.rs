@@ -2,7 +2,7 @@
 
 use heartprobe_incidents::IncidentKind;
 use heartprobe_live::incidents::report::IncidentReport;
-use jiff::{Timestamp, tz::TimeZone};
+use jiff::{Timestamp, civil::Date, tz::TimeZone};
 
 /// Returns the summary with its start and its end in `zone`.
 pub fn in_zone(incident: &IncidentReport, zone: &TimeZone) -> String {
@@ -16,13 +16,17 @@ pub fn in_zone(incident: &IncidentReport, zone: &TimeZone) -> String {
         .filter_map(|time| time.parse::<Timestamp>().ok())
         .peekable();
     for at in 2..words.len() {
-        if ["since", "from", "at", "to"].contains(&&*words[at - 2])
+        let has_date = at > 2 && words[at - 2].parse::<Date>().is_ok();
+        if ["since", "from", "at", "to"].contains(&&*words[at - 2 - usize::from(has_date)])
             && let Some(time) = times.next_if(|&time| can_show(&words[at - 1], time))
         {
             let time = time.to_zoned_datetime(zone.clone());
             let punctuation = words[at].trim_start_matches(|c| !",;)".contains(c));
             words[at] = format!("{}{punctuation}", time.strftime("%Z"));
             words[at - 1] = time.strftime("%H:%M").to_string();
+            if has_date {
+                words[at - 2] = time.strftime("%F").to_string();
+            }
         }
     }
     words.join(" ")

@@ -230,3 +230,25 @@ fn incident_after_delays_only_single_hosts_and_services() {
     );
     assert_eq!(trial.opened[1].1.headline.since_text, "00:10 UTC");
 }
+
+#[test]
+fn long_outage_names_its_days_and_keeps_its_labels() {
+    let mut trial = Trial::new(&fleet(3_000, false));
+    trial.fail(rack(7), None, 10 * MINUTE, Some(21 * DAY + MINUTE));
+    // A replay steps only when something happens.
+    trial.kill([2_000], 2 * DAY);
+    trial.run_until(3 * DAY);
+    let first = trial.opened[0].1.clone();
+    assert!(first.summary.contains("since 00:10 UTC"), "{first:?}");
+    let mut open = trial.replay.open().into_iter();
+    let later = open.find(|own| own.headline == first.headline).unwrap();
+    assert!(
+        later.summary.contains("since 1970-01-01 00:10 UTC"),
+        "{later:?}"
+    );
+    let last = &trial.run_until(22 * DAY).ended[0].summary;
+    assert!(
+        last.contains("from 1970-01-01 00:10 UTC to 1970-01-22 00:11 UTC"),
+        "{last}"
+    );
+}

@@ -257,7 +257,10 @@ impl Ledger {
     pub fn publish(&mut self, step: &Step<'_>) -> Changes {
         let time = step.time;
         let (mut opened, mut is_any_over) = (Vec::new(), false);
-        for open in self.open.iter_mut().filter(|open| open.is_changed) {
+        for open in &mut self.open {
+            if !open.is_changed && !text::lacks_date(&open.incident, time) {
+                continue;
+            }
             show_changes(open, self.clock, time, &self.locale);
             name_remaining(Arc::make_mut(&mut open.incident), step.view.fleet());
             is_any_over |= open.is_over();
@@ -328,7 +331,7 @@ fn show_changes(open: &mut OpenIncident, clock: Clock, time: u64, locale: &Local
     let keys = open.members.values().filter(|member| member.is_affected);
     let keys = keys.filter(|_| incident.headline.pattern != Pattern::Restarts);
     incident.keys = keys.map(|member| member.key).collect();
-    locale.describe(incident, &open.detail);
+    locale.describe(incident, &open.detail, time);
     (open.is_changed, open.shared) = (false, None);
 }
 
@@ -355,6 +358,6 @@ fn close(mut open: OpenIncident, time: u64, locale: &Locale) -> Arc<Incident> {
     incident.affected = 0;
     incident.keys = Arc::default();
     incident.recovered.get_or_insert(time);
-    locale.describe(incident, &open.detail);
+    locale.describe(incident, &open.detail, time);
     open.incident
 }
