@@ -159,7 +159,7 @@ impl FleetHistory {
         let mut copies = copies::best(folder)?;
         copies.retain(|(time, _)| time.end > since);
         let mut splice = Splice::new(copies);
-        history.read_events(files, window.end, &mut splice)?;
+        history.read_events(files, window, &mut splice)?;
         let known_until = last.file.known_until()? + last.skew;
         history.epochs.set_skew(known_until, skew);
         // Until this run has recorded its start, the history ends with the last run.
@@ -186,11 +186,11 @@ impl FleetHistory {
         Ok(history)
     }
 
-    /// Damage counts in the files that begin before `until`, by the wall clock.
+    /// Damage counts only if it affects `window`, by the wall clock.
     fn read_events(
         &mut self,
         files: &[DatedFile],
-        until: u64,
+        window: &Range<u64>,
         splice: &mut Splice<Arc<CopyFile>>,
     ) -> io::Result<()> {
         let (mut is_first, mut follows_gap, mut taken) = (true, true, Ok(()));
@@ -203,7 +203,7 @@ impl FleetHistory {
         } in files
         {
             self.epochs.set_skew(file.begun, skew);
-            let damage = file.visit(|record| {
+            let damage = file.visit_for(window, |record| {
                 let (written, skew_before) =
                     (written.take(), std::mem::replace(&mut skew_before, skew));
                 let is_first = std::mem::take(&mut is_first);
@@ -241,7 +241,8 @@ impl FleetHistory {
                     taken = self.take(splice);
                 }
             })?;
-            self.damage.extend(damage.filter(|_| time.start < until));
+            self.damage
+                .extend(damage.filter(|_| time.start < window.end));
             written = file.known_until().ok();
         }
         if is_first {

@@ -124,12 +124,40 @@ impl HistoryFile {
     /// # Errors
     /// If it cannot be read.
     pub fn visit(&self, take: impl FnMut(Record)) -> io::Result<Option<Damage>> {
+        self.visit_for(&(0..u64::MAX), take)
+    }
+
+    /// Works like [`Self::visit`], but reports only damage that affects `window`, ms since the Unix
+    /// epoch. Damage lasts from the record before it until the next start, which restates all states.
+    ///
+    /// # Errors
+    /// If it cannot be read.
+    pub fn visit_for(
+        &self,
+        window: &Range<u64>,
+        mut take: impl FnMut(Record),
+    ) -> io::Result<Option<Damage>> {
         let mut bytes = match fs::read(&self.path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             bytes => bytes?,
         };
         let is_cut_off = self.is_closed && bytes.last().is_some_and(|&byte| byte != 0);
-        let is_damaged = visit(&mut bytes, take) > 0 || is_cut_off;
+        // Whether a record since the last start is lost, and whether earlier losses affect the window.
+        let (mut latest, mut has_lost, mut is_damaged) = (0, false, false);
+        visit(&mut bytes, |record| {
+            match &record {
+                None => has_lost |= latest < window.end,
+                Some(Record::Event(event)) => latest = event.time.max(latest),
+                Some(Record::Start { at, .. }) => {
+                    is_damaged |= std::mem::take(&mut has_lost) && *at > window.start;
+                    latest = *at;
+                }
+            }
+            if let Some(record) = record {
+                take(record);
+            }
+        });
+        is_damaged |= has_lost || is_cut_off && latest < window.end;
         Ok(is_damaged.then(|| Damage::found(self.path.clone(), "events and outages")))
     }
 

@@ -189,29 +189,30 @@ pub(super) fn unframe(frame: &mut [u8]) -> Option<&[u8]> {
 
 /// Returns the records that these bytes hold, and how many are damaged. The last one may not be complete yet.
 pub fn decode(bytes: &mut [u8]) -> (Vec<Record>, usize) {
-    let mut records = Vec::new();
-    let damaged = visit(bytes, |record| records.push(record));
+    let (mut records, mut damaged) = (Vec::new(), 0);
+    visit(bytes, |record| match record {
+        Some(record) => records.push(record),
+        None => damaged += 1,
+    });
     (records, damaged)
 }
 
-/// Calls `take` for each intact record in `bytes`, and returns the number of damaged records.
-pub(super) fn visit(bytes: &mut [u8], mut take: impl FnMut(Record)) -> usize {
+/// Calls `take` for each record in `bytes`, with `None` for a damaged one.
+pub(super) fn visit(bytes: &mut [u8], mut take: impl FnMut(Option<Record>)) {
     let frames = bytes
         .split_inclusive_mut(|&byte| byte == 0)
         .filter(|frame| frame.ends_with(&[0]));
-    let mut damaged = 0;
     for frame in frames {
         match unframe(frame)
             .filter(|record| !record.is_empty())
             .map(postcard::from_bytes)
         {
-            Some(Ok(record)) => take(record),
+            Some(Ok(record)) => take(Some(record)),
             // The checksum is right, so a later release has written this type of record.
             Some(Err(_)) => {}
-            None => damaged += 1,
+            None => take(None),
         }
     }
-    damaged
 }
 
 /// Times as texts for people, and as numbers on disk.
