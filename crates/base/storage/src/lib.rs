@@ -15,6 +15,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod append;
 pub mod damage;
 pub mod disk;
 pub mod failure_log;

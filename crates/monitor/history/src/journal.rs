@@ -2,14 +2,13 @@
 
 use std::{
     collections::BTreeMap,
-    fs::{self, File},
+    fs,
     io::{self, Read as _, Write as _},
-    os::unix::fs::OpenOptionsExt as _,
     path::Path,
 };
 
 use flate2::{Compression, read::DeflateDecoder, write::DeflateEncoder};
-use heartprobe_storage::damage::Damage;
+use heartprobe_storage::{append::append_whole, damage::Damage};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use super::record::{frame, unframe};
@@ -124,12 +123,7 @@ pub(super) fn append(folder: &Path, entry: &JournalEntry, most: u64) -> io::Resu
         fs::rename(&newer, older)?;
     }
     bytes.extend(encode(entry)?);
-    File::options()
-        .create(true)
-        .append(true)
-        .mode(0o600)
-        .open(newer)?
-        .write_all(&bytes)
+    append_whole(&newer, &bytes)
 }
 
 impl Journal {
