@@ -39,7 +39,7 @@ pub struct EventPage {
     pub events: Vec<PastEvent>,
     /// Where the next page begins, for `after`; `null`: this is the last one.
     pub next: Option<String>,
-    /// Says from when on the events cover the whole fleet, if an older version recorded only its shard; otherwise `null`.
+    /// Says which events are missing: the disk could not be read, or an older version recorded only its shard.
     #[serde(default)]
     pub missing: Option<String>,
     /// On the last page with `additions`: when the history begins. The targets of the monitor's
@@ -169,11 +169,15 @@ async fn list_events(
             Err(problem) if has_additions => return problem.into_response(),
             _ => None,
         };
+        let failure = next
+            .as_ref()
+            .err()
+            .map(|problem| format!("older events are missing: {}", problem.1));
         return answer(&EventPage {
             begins: begins.flatten().map(rfc3339),
             events,
             next: next.ok().flatten().map(|next| next.to_string()),
-            missing,
+            missing: failure.or(missing),
         });
     }
     let parts = stream::try_unfold(Some((shared, query)), async |asked| {
