@@ -12,6 +12,7 @@ mod latency;
 mod long_ranges;
 mod outage_panels;
 mod page;
+mod past;
 mod prometheus;
 mod reports;
 mod selectors;

@@ -109,14 +109,16 @@ impl IncidentsArgs {
 
 /// Returns the incidents as a table, the newest last; `none` if there are none.
 fn text(page: &IncidentPage, now: &ZonedDateTime, none: &str) -> String {
+    let missing = page.missing.as_ref();
+    let missing = missing.map_or_else(String::new, |missing| format!("{missing}\n"));
     if page.incidents.is_empty() {
-        return none.to_owned();
+        return missing + none;
     }
     let mut incidents: Vec<_> = page.incidents.iter().collect();
     incidents.sort_by_key(|incident| &incident.since);
     let rows = incidents.into_iter().map(|incident| row(incident, now));
     let rows: Vec<_> = [head(now)].into_iter().chain(rows).collect();
-    table(&rows, page.next.is_some())
+    missing + &table(&rows, page.next.is_some())
 }
 
 /// Returns the columns of a [`row`].

@@ -6,7 +6,10 @@ use heartprobe_live::incidents::report::IncidentReport;
 use heartprobe_os::{program::refuse, stdout};
 use heartprobe_reports::{AvailabilityReport, FleetReport, NetworkReport};
 use heartprobe_time::{calendar, calendar::TimeZone};
-use heartprobe_values::table::{Alignment, write_table};
+use heartprobe_values::{
+    duration::rounded,
+    table::{Alignment, write_table},
+};
 use heartprobe_web::api::csv::csv;
 
 use super::{
@@ -161,21 +164,17 @@ fn parse_objective(text: &str) -> Result<String, String> {
 }
 
 fn lasted(seconds: f64) -> String {
+    // `humantime` has months of 30.44 days.
+    if seconds >= 2.0 * 86_400.0 {
+        return rounded((seconds * 1e3) as u64);
+    }
     humantime::format_duration(Duration::from_secs(seconds as u64)).to_string()
 }
 
-/// Formats a time that is summed over hosts. It is 0 only if there was none.
-fn host_hours(seconds: f64) -> String {
-    match seconds / 3_600.0 {
-        ..=0.0 => "0".to_owned(),
-        hours if hours < 0.01 => "<0.01".to_owned(),
-        hours => format!("{hours:.2}"),
-    }
-}
-
+/// Formats a time that is summed over hosts.
 fn summed(seconds: f64) -> String {
-    if seconds > 0.0 {
-        format!("{} host-hours", host_hours(seconds))
+    if seconds >= 3_600.0 {
+        format!("{:.2} host-hours", seconds / 3_600.0)
     } else {
         lasted(seconds)
     }
@@ -218,7 +217,11 @@ fn row(name: &str, target: Option<&str>, of: &AvailabilityReport) -> [String; 12
         name.to_owned(),
         target.unwrap_or("all").to_owned(),
         availability(of),
-        of.outages.to_string(),
+        match of.incidents {
+            None => of.outages.to_string(),
+            Some(1) => format!("{} (1 incident)", of.outages),
+            Some(count) => format!("{} ({count} incidents)", of.outages),
+        },
         total(of.down_seconds),
         of.mean_outage_seconds.map_or("-".to_owned(), lasted),
         lasted(of.longest_outage_seconds),
@@ -226,7 +229,7 @@ fn row(name: &str, target: Option<&str>, of: &AvailabilityReport) -> [String; 12
         total(of.maintenance_seconds),
         percent(of.observed),
         budget.unwrap_or_default(),
-        of.cause.clone().unwrap_or_default(),
+        target.and(of.cause.clone()).unwrap_or_default(),
     ]
 }
 
@@ -250,7 +253,7 @@ fn write(f: &mut fmt::Formatter<'_>, report: &FleetReport) -> fmt::Result {
         .objective
         .map(|objective| format!("budget left of {objective} %"))
         .unwrap_or_default();
-    let head = |first| {
+    let head = |first, has_targets| {
         [
             first,
             "target",
@@ -263,7 +266,11 @@ fn write(f: &mut fmt::Formatter<'_>, report: &FleetReport) -> fmt::Result {
             "maintenance",
             "observed",
             &budget,
-            "cause of the longest",
+            if has_targets {
+                "cause of the longest"
+            } else {
+                ""
+            },
         ]
         .map(str::to_owned)
     };
@@ -278,14 +285,14 @@ fn write(f: &mut fmt::Formatter<'_>, report: &FleetReport) -> fmt::Result {
         });
         write_table(
             f,
-            &std::iter::once(head("zone"))
+            &std::iter::once(head("zone", false))
                 .chain(zones)
                 .collect::<Vec<_>>(),
             Alignment::Left,
         )?;
         writeln!(f)?;
     }
-    let mut rows = vec![head("group")];
+    let mut rows = vec![head("group", !report.targets.is_empty())];
     // Older monitors send no total.
     let has_total = report.groups.len() > 1 && report.target_count > 0;
     rows.extend(has_total.then(|| row("all", None, &report.total)));
@@ -317,9 +324,8 @@ fn write(f: &mut fmt::Formatter<'_>, report: &FleetReport) -> fmt::Result {
     }
     let zone = zone.unwrap_or(TimeZone::UTC);
     let outages = report.incidents.iter();
-    let outages =
-        outages.map(|one| incident_row(host_hours(one.host_seconds), &one.incident, &zone));
-    write_section(f, ["host-hours", "began", "incident"], outages)?;
+    let outages = outages.map(|one| incident_row(summed(one.host_seconds), &one.incident, &zone));
+    write_section(f, ["down, summed", "began", "incident"], outages)?;
     report
         .network
         .iter()

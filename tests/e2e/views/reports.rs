@@ -90,6 +90,10 @@ fn report_tells_outages_from_maintenance_and_keeps_the_past() {
             .unwrap()
             .contains(" of 30 days; it has no record from ")
     );
+    assert_eq!(
+        [broken, well, &report["total"]].map(|row| row["incidents"].as_u64()),
+        [Some(1), None, Some(1)]
+    );
     assert_eq!(report["incidents"][0]["incident"]["scope"], "rack=r00");
     let [cost, down] = [
         &report["incidents"][0]["host_seconds"],
@@ -118,7 +122,10 @@ fn report_tells_outages_from_maintenance_and_keeps_the_past() {
         behind["down_seconds"]
     );
 
-    let month = &report["until"].as_str().unwrap()[..7];
+    assert_text_and_page(&net, &report["until"].as_str().unwrap()[..7]);
+}
+
+fn assert_text_and_page(net: &Net, month: &str) {
     let text = printed(
         &net.monitor,
         &format!("report --month {month} --time-zone UTC --by site --objective 99.9%"),
@@ -126,6 +133,7 @@ fn report_tells_outages_from_maintenance_and_keeps_the_past() {
     assert!(
         text.starts_with(&format!("{month}-01T00:00:00Z to "))
             && text.contains("\nams ")
+            && text.contains(" (1 incident) ")
             && text.contains("rack=r00: "),
         "{text}"
     );

@@ -10,7 +10,7 @@ mod fleet;
 mod members;
 mod overview;
 mod shard;
-mod steps;
+pub(crate) mod steps;
 mod subject;
 
 use std::{io, path::Path, sync::Arc, time::SystemTime};
@@ -44,14 +44,16 @@ use self::{
 use crate::{
     DamagedFiles, Summary, TIERS, Tier,
     board::{LatencyBoard, note_damage},
-    read,
+    read::{has_steps, read},
 };
 
 /// An answer has at most so many steps, unless it asks for their length.
 const POINTS: u64 = 1_500;
 
 /// The most incidents in an answer.
-const INCIDENTS: usize = 200;
+const INCIDENTS: usize = 1_000;
+
+const NEW_ZONE: &str = "this zone has no history at the start of this time; a new name or a new level of topology starts a new history";
 
 /// What is asked for.
 #[derive(Debug, Deserialize)]
@@ -108,6 +110,8 @@ struct LatencyReport {
     observers: Vec<Observer>,
     /// Which damaged files affect the steps or the availability; `null`: none.
     damage: Option<String>,
+    /// What else the steps or the incidents lack.
+    notices: Vec<String>,
     /// When the time began.
     since: String,
     /// When it ended.
@@ -116,7 +120,7 @@ struct LatencyReport {
     step_seconds: u64,
     /// The steps that were recorded, the oldest first.
     steps: Vec<LatencyStep>,
-    /// Its incidents in that time: at most 200, the open and the latest ones.
+    /// Its incidents in that time: at most 1,000, the open and the latest ones.
     incidents: Vec<IncidentReport>,
     /// Its availability in the last day, 30 days and 365 days, whatever time was asked for.
     availability: Vec<PeriodAvailability>,
@@ -153,6 +157,7 @@ async fn get_latency(
     let fitting = board.tier_for(&times, now, POINTS);
     let tier = query.step.map_or(fitting, |step| TIERS[step as usize]);
     let is_csv = query.format == Some(LatencyFormat::Csv);
+    let is_zone = query.label.is_some();
     let folder = board.folder.get().cloned();
     let found =
         threads::run_at_low_priority(&threads::SEARCHES, move || Subject::find(&live, &query))
@@ -169,6 +174,7 @@ async fn get_latency(
         requests: subject.series.iter().any(|own| board.has_requests(own)),
         observers: shard::observers(&shared, subject.elsewhere.as_ref()).await,
         damage: None,
+        notices: Vec::new(),
         since: rfc3339(times.start * 1_000),
         until: rfc3339(times.end * 1_000),
         step_seconds: tier.step,
@@ -180,14 +186,20 @@ async fn get_latency(
         let wanted = times.clone();
         let read = move |_: &Path| {
             let mut damaged = DamagedFiles::new();
+            let points = read(&folder, series.key(), tier, wanted.clone(), &mut damaged)?;
+            let before = wanted.start..points.first().map_or(wanted.end, |first| first.time);
             Ok((
-                read(&folder, series.key(), tier, wanted, &mut damaged)?,
+                points,
+                is_zone && has_steps(&folder, tier, &before)?,
                 availability(&folder, series.key(), now, &mut damaged)?,
                 note_damage(damaged),
             ))
         };
-        let (points, availability, damage) = read_history(&shared, read).await?;
+        let (points, is_new, availability, damage) = read_history(&shared, read).await?;
         report.damage = damage;
+        if is_new && report.missing.is_none() {
+            report.notices.push(NEW_ZONE.to_owned());
+        }
         (report.steps, report.availability) =
             (points.into_iter().map(Into::into).collect(), availability);
     }
@@ -203,13 +215,18 @@ async fn get_latency(
     }
     if subject.series.is_some() {
         let [since, until] = [times.start, times.end].map(|time| time * 1_000);
-        let found = incidents::find(&shared, Some(since), INCIDENTS, move |incident| {
+        let found = incidents::find(&shared, Some(since), INCIDENTS + 1, move |incident| {
             incident.headline.since < until
                 && incident.until().is_none_or(|end| end >= since)
                 && subject.has(incident)
         });
+        let found = found.await?;
+        report.notices.extend(if found.len() > INCIDENTS {
+            Some(format!("only the latest {INCIDENTS} incidents are marked"))
+        } else {
+            incidents::describe_dropped(&shared, Some(since)).await
+        });
         report.incidents = found
-            .await?
             .iter()
             .take(INCIDENTS)
             .map(|incident| (&**incident).into())

@@ -35,7 +35,7 @@ mod summary;
 pub use self::{
     board::Series,
     feature::Latency,
-    period::{PeriodSummaries, summarize},
+    period::{PeriodGraph, PeriodSummaries, summarize},
     read::{Point, read},
     recorder::fine::record_fine_steps,
     samples::{HostState, Samples},

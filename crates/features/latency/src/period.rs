@@ -1,33 +1,71 @@
 //! Summarizes whole periods of many series, for reports.
+//!
+//! The five percentiles of a 12-hour step blur a daily peak. So even a year is read by the hour,
+//! unless the hours were removed or take too long to read. A notice then says so.
 
-use std::{collections::HashSet, io, ops::Range};
+use std::{
+    collections::HashSet,
+    io,
+    ops::Range,
+    path::Path,
+    time::{Duration, Instant},
+};
 
 use heartprobe_live::snapshot::Live;
+use serde::{Deserialize, Serialize};
 
 use crate::{
-    DamagedFiles, Series, Summary,
+    DamagedFiles, Series, Summary, TIERS, Tier,
+    api::steps::LatencyStep,
     board::{LatencyBoard, note_damage},
-    read::scan,
+    rank::{Order, rank},
+    read::{read, scan},
+    segment,
 };
+
+const HOURS: Tier = TIERS[2];
+const HALF_DAYS: Tier = TIERS[3];
 
 /// Enough steps for a day in minutes, or for two months in hours.
 const MAX_STEPS: u64 = 1_500;
 
-/// The steps of this many series are in memory at once.
-const BATCH: usize = 200;
+/// Enough steps for the graph of a month in hours.
+const GRAPH_STEPS: u64 = 750;
+
+/// About this many steps of all series are in memory at once.
+const BATCH_STEPS: u64 = 300_000;
+
+/// The tier is chosen anew for each part of this length, s.
+const PART: u64 = 20 * HALF_DAYS.step;
+
+/// After this time, the rest of a long period is read in half days, or the request would time out.
+const READ_TIME: Duration = Duration::from_secs(3);
+
+const COARSE: &str =
+    "median and p95 are partly estimated from 12-hour steps, which can hide daily peaks";
 
 /// The result of [`summarize`].
 #[derive(Debug, Default)]
 pub struct PeriodSummaries {
     /// One for each series; none if the monitor records no history. `observed` is in seconds.
     pub summaries: Vec<Summary>,
+    /// The graphs of the series with the most downtime, loss and change of delay, the worst first.
+    pub graphs: Vec<PeriodGraph>,
     /// The series whose delay and loss now include HTTP or TLS targets.
     pub with_requests: HashSet<Series>,
-    /// A notice of the damaged files that affect them.
-    pub damage: Option<String>,
+    /// Notices of damaged files and of estimates.
+    pub notices: Vec<String>,
 }
 
-/// Merges the steps of each series that overlap `times`.
+/// The steps of a zone or group in a period.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct PeriodGraph {
+    scope: String,
+    step_seconds: u64,
+    steps: Vec<LatencyStep>,
+}
+
+/// Merges the steps of each series that overlap `times`, and reads up to `graphs` graphs.
 ///
 /// # Errors
 /// If the folder of the history cannot be listed.
@@ -35,32 +73,163 @@ pub fn summarize(
     live: &Live,
     series: &[Series],
     times: &Range<u64>,
+    graphs: usize,
     now: u64,
 ) -> io::Result<PeriodSummaries> {
     let board = live.extensions.board::<LatencyBoard>();
     let Some(folder) = board.folder.get() else {
         return Ok(PeriodSummaries::default());
     };
-    let tier = board.tier_for(times, now, MAX_STEPS);
-    let (mut summaries, mut damaged) = (Vec::new(), DamagedFiles::new());
-    for batch in series.chunks(BATCH) {
-        let keys: Vec<_> = batch.iter().map(Series::key).collect();
-        let mut steps = vec![Vec::new(); keys.len()];
-        scan(
-            folder,
-            &keys,
-            tier,
-            times.clone(),
-            &mut damaged,
-            |at, summary, source| {
-                steps[at].push((summary, source.step as f64));
-            },
-        )?;
-        summaries.extend(steps.iter().map(|steps| Summary::merge(steps)));
-    }
+    let mut reader = PeriodReader::new(folder, times, READ_TIME)?;
+    let summaries = reader.summaries(series, board.tier_for(times, now, MAX_STEPS))?;
+    let recorded = series.iter().zip(&summaries);
+    let recorded = recorded.filter(|(_, summary)| graphs > 0 && summary.observed > 0.0);
+    let recorded: Vec<_> = recorded.map(|(series, _)| series).collect();
+    let graphs = reader.graphs(&recorded, board.tier_for(times, now, GRAPH_STEPS), graphs)?;
+    let notices = [
+        note_damage(reader.damaged),
+        reader.is_coarse.then(|| COARSE.to_owned()),
+    ];
     Ok(PeriodSummaries {
         summaries,
+        graphs,
         with_requests: board.outline.load().with_requests.clone(),
-        damage: note_damage(damaged),
+        notices: notices.into_iter().flatten().collect(),
     })
+}
+
+struct PeriodReader<'a> {
+    folder: &'a Path,
+    /// The period, without the time before the first stored step.
+    times: Range<u64>,
+    /// Before this time, only half days are left.
+    hours_since: u64,
+    /// When to give up reading hours; `None` for a short period.
+    deadline: Option<Instant>,
+    /// Whether a summary includes a half day.
+    is_coarse: bool,
+    damaged: DamagedFiles,
+}
+
+impl<'a> PeriodReader<'a> {
+    fn new(folder: &'a Path, times: &Range<u64>, read_time: Duration) -> io::Result<Self> {
+        let mut starts = [times.end; TIERS.len()];
+        for (start, tier) in starts.iter_mut().zip(TIERS) {
+            *start = segment::list(folder, tier)?
+                .first()
+                .map_or(*start, |name| name.first);
+        }
+        let [.., hours, half_days] = starts;
+        let first = HALF_DAYS.floor(starts.into_iter().fold(times.end, u64::min));
+        let times = times.start.max(first)..times.end;
+        let is_long = times.end > times.start + MAX_STEPS * HOURS.step;
+        Ok(Self {
+            folder,
+            times,
+            hours_since: if half_days < HALF_DAYS.floor(hours) {
+                hours.next_multiple_of(HALF_DAYS.step)
+            } else {
+                0
+            },
+            deadline: is_long.then(|| Instant::now() + read_time),
+            is_coarse: false,
+            damaged: DamagedFiles::new(),
+        })
+    }
+
+    /// Returns the tier to read from `start` on, and until when.
+    fn part(&self, start: u64, wanted: Tier) -> (Tier, u64) {
+        if wanted.step < HOURS.step {
+            (wanted, u64::MAX)
+        } else if start < self.hours_since {
+            (HALF_DAYS, self.hours_since)
+        } else if self
+            .deadline
+            .is_some_and(|deadline| Instant::now() >= deadline)
+        {
+            (HALF_DAYS, u64::MAX)
+        } else {
+            (HOURS, (start + 1).next_multiple_of(PART))
+        }
+    }
+
+    fn summaries(&mut self, series: &[Series], wanted: Tier) -> io::Result<Vec<Summary>> {
+        let hours = self.times.end.saturating_sub(self.times.start) / HOURS.step;
+        let batch = BATCH_STEPS / hours.clamp(MAX_STEPS, 24 * HOURS.days);
+        let mut summaries = Vec::new();
+        for batch in series.chunks(batch as usize) {
+            let keys: Vec<_> = batch.iter().map(Series::key).collect();
+            let mut steps = vec![Vec::new(); keys.len()];
+            let mut start = self.times.start;
+            while start < self.times.end {
+                let (tier, end) = self.part(start, wanted);
+                let part = start..end.min(self.times.end);
+                let take = |at: usize, summary, source: Tier| {
+                    self.is_coarse |= source == HALF_DAYS;
+                    steps[at].push((summary, source.step as f64));
+                };
+                scan(self.folder, &keys, tier, part, &mut self.damaged, take)?;
+                start = end;
+            }
+            summaries.extend(steps.iter().map(|steps| Summary::merge(steps)));
+        }
+        Ok(summaries)
+    }
+
+    fn graphs(
+        &mut self,
+        series: &[&Series],
+        wanted: Tier,
+        count: usize,
+    ) -> io::Result<Vec<PeriodGraph>> {
+        let tier = if self.is_coarse { HALF_DAYS } else { wanted };
+        let (folder, times, damaged) = (self.folder, &self.times, &mut self.damaged);
+        let keys: Vec<_> = series.iter().copied().map(Series::key).collect();
+        let ranked = rank(folder, &keys, tier, times.clone(), Order::Troubled, damaged)?;
+        let mut graphs = Vec::new();
+        for (at, _) in ranked.into_iter().take(count) {
+            let points = read(folder, keys[at], tier, times.clone(), damaged)?;
+            graphs.push(PeriodGraph {
+                scope: series[at].name().to_owned(),
+                step_seconds: tier.step,
+                steps: points.into_iter().map(Into::into).collect(),
+            });
+        }
+        Ok(graphs)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Store;
+
+    #[test]
+    fn half_days_replace_hours_that_are_gone_or_slow_to_read() {
+        let (folder, series) = (tempfile::tempdir().unwrap(), [Series::group("web")]);
+        let store = Store::new(folder.path().into(), u64::MAX);
+        let times = 3 * 86_400..73 * 86_400;
+        let step = [(
+            series[0].key(),
+            Summary {
+                observed: 1.0,
+                ..Summary::default()
+            },
+        )];
+        for tier in [HOURS, HALF_DAYS] {
+            for time in times.clone().step_by(tier.step as usize) {
+                store.write(tier, time, &step).unwrap();
+            }
+        }
+        let is_coarse = |read_time| {
+            let mut reader = PeriodReader::new(folder.path(), &times, read_time).unwrap();
+            let all = reader.summaries(&series, HALF_DAYS).unwrap()[0];
+            assert_eq!(all.observed as u64, 70 * 86_400);
+            reader.is_coarse
+        };
+        let ample = Duration::from_hours(1);
+        assert_eq!([ample, Duration::ZERO].map(is_coarse), [false, true]);
+        std::fs::remove_file(&segment::list(folder.path(), HOURS).unwrap()[0].path).unwrap();
+        assert!(is_coarse(ample));
+    }
 }

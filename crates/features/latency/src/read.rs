@@ -58,6 +58,19 @@ pub fn read(
     Ok(parts.into_iter().map(point).collect())
 }
 
+/// Returns whether any series has a step that begins within `times`.
+pub(crate) fn has_steps(folder: &Path, tier: Tier, times: &Range<u64>) -> io::Result<bool> {
+    let mut is_found = false;
+    segment::visit(folder, tier, times, &mut DamagedFiles::new(), |segment| {
+        let keys = segment.keys();
+        is_found = is_found
+            || segment
+                .steps(times)
+                .any(|time| !segment.read(time, 0, &keys).is_empty());
+    })?;
+    Ok(is_found)
+}
+
 /// Calls `take` for each record behind the steps that [`read`] returns, with the position of its
 /// key and its tier. Ends early if the client has left.
 pub(crate) fn scan(

@@ -151,8 +151,11 @@ impl Store {
             .collect())
     }
 
-    /// Writes one step of a tier.
-    fn write(&self, tier: Tier, time: u64, series: &[(u64, Summary)]) -> io::Result<()> {
+    /// Writes one step of a tier, without merging or pruning.
+    ///
+    /// # Errors
+    /// If the disk fails.
+    pub fn write(&self, tier: Tier, time: u64, series: &[(u64, Summary)]) -> io::Result<()> {
         if series.is_empty() {
             return Ok(());
         }

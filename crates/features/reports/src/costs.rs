@@ -1,6 +1,10 @@
 //! What incidents have cost, by the same rules as the rows of the report.
 
-use std::{collections::HashSet, ops::Range, sync::Arc};
+use std::{
+    collections::{HashMap, HashSet},
+    ops::Range,
+    sync::Arc,
+};
 
 use heartprobe_history::FleetHistory;
 use heartprobe_incident_types::{Incident, IncidentKind, IncidentScope, Pattern, Symptom};
@@ -29,11 +33,11 @@ pub(super) fn is_outage_in(incident: &Incident, window: &Range<u64>) -> bool {
 }
 
 /// Ranks outages by the downtime that they caused. Only the targets with a number in `down` count.
-pub(super) fn costliest(
-    outages: &[Arc<Incident>],
+pub(super) fn rank<'a>(
+    outages: &'a [Arc<Incident>],
     down: &HashSet<u32>,
     history: &FleetHistory,
-) -> Vec<IncidentCost> {
+) -> Vec<(f64, &'a Incident)> {
     let cost = |incident: &Incident| {
         let members = incident.members.iter();
         let sum: u64 = members
@@ -47,16 +51,45 @@ pub(super) fn costliest(
     };
     let mut costs: Vec<_> = outages
         .iter()
-        .map(|incident| (cost(incident), incident))
+        .map(|incident| (cost(incident), &**incident))
         .filter(|&(cost, _)| cost > 0.0)
         .collect();
     costs.sort_by(|(one, _), (other, _)| other.total_cmp(one));
     costs
-        .into_iter()
+}
+
+pub(super) fn costliest(ranked: &[(f64, &Incident)]) -> Vec<IncidentCost> {
+    ranked
+        .iter()
         .take(COSTLIEST)
-        .map(|(host_seconds, incident)| IncidentCost {
+        .map(|&(host_seconds, incident)| IncidentCost {
             host_seconds,
-            incident: (&**incident).into(),
+            incident: incident.into(),
         })
         .collect()
+}
+
+/// Returns a function that counts the incidents of hosts with a value of this label.
+pub(super) fn count_by<'a>(
+    ranked: &[(f64, &'a Incident)],
+    label: &str,
+) -> impl Fn(&str) -> usize + use<'a> {
+    let (mut counts, mut everywhere) = (HashMap::<&str, usize>::new(), 0);
+    let mut add = |value: &'a str| *counts.entry(value).or_default() += 1;
+    for &(_, incident) in ranked {
+        if label == "group" {
+            incident
+                .groups
+                .iter()
+                .map(String::as_str)
+                .for_each(&mut add);
+        } else if incident.values.contains(label, "") {
+            // An incident with too many values to list matches any, even the empty one.
+            everywhere += 1;
+        } else {
+            let values = incident.values.iter().filter(|&(name, _)| name == label);
+            values.map(|(_, value)| value).for_each(&mut add);
+        }
+    }
+    move |value: &str| counts.get(value).unwrap_or(&0) + everywhere
 }

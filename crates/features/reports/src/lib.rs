@@ -6,6 +6,7 @@ mod costs;
 mod network;
 mod query;
 mod rows;
+mod scopes;
 mod sums;
 mod targets;
 mod types;
@@ -93,16 +94,17 @@ async fn get_report(
     let cluster = shared.web.cluster.as_ref();
     let monitor = cluster.map(|cluster| cluster.report().monitor);
     let make = move |folder: &Path| {
-        let (mut report, targets) = sums::make(folder, &live, &query, &period, &outages, now)?;
-        report.network = Some(network::make(
-            &live,
-            monitor,
-            &query,
-            &time,
-            degradations,
-            now,
-        ));
-        Ok((report, targets))
+        sums::make(folder, &live, &query, &period, &outages, now, &|scopes| {
+            network::make(
+                &live,
+                monitor.clone(),
+                &query,
+                scopes,
+                &time,
+                &degradations,
+                now,
+            )
+        })
     };
     let (mut report, targets) = read_history(&shared, make).await?;
     label

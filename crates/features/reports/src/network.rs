@@ -10,8 +10,8 @@ use std::{
     sync::Arc,
 };
 
-use heartprobe_fleet::{Fleet, Target};
-use heartprobe_incident_types::{Incident, IncidentKind};
+use heartprobe_fleet::Fleet;
+use heartprobe_incident_types::{Incident, IncidentKind, text::names};
 use heartprobe_latency::{PeriodSummaries, Series, summarize};
 use heartprobe_live::{ranking::sort_by_rank, snapshot::Live};
 use heartprobe_time::time_set::overlap;
@@ -19,21 +19,13 @@ use heartprobe_time::time_set::overlap;
 use super::{
     costs::period,
     query::ReportQuery,
+    scopes::{Coverage, Scope},
     types::{NetworkReport, ScopeQuality},
 };
 
 const MAX_SCOPES: usize = 1_000;
 const MAX_INCIDENTS: usize = 100;
-
-/// The labels of a zone from coarse to fine, or the label `group`.
-type Scope<'a> = Vec<(&'a str, &'a str)>;
-
-/// Whether the query selects the hosts of a scope.
-#[derive(Clone, Copy, Debug, Default)]
-struct Coverage {
-    has_selected: bool,
-    has_others: bool,
-}
+const MAX_GRAPHS: usize = 6;
 
 /// Returns whether an incident is about a network that works badly, and overlaps a window.
 pub(super) fn is_degradation_in(incident: &Incident, window: &Range<u64>) -> bool {
@@ -42,6 +34,7 @@ pub(super) fn is_degradation_in(incident: &Incident, window: &Range<u64>) -> boo
         IncidentKind::Loss
             | IncidentKind::Mtu
             | IncidentKind::Slow
+            | IncidentKind::Flapping
             | IncidentKind::Disputed
             | IncidentKind::Partition
     ) && !overlap(&period(incident), window).is_empty()
@@ -52,16 +45,12 @@ pub(super) fn make(
     live: &Live,
     monitor: Option<String>,
     query: &ReportQuery,
+    scopes: &BTreeMap<Scope<'_>, Coverage>,
     time: &Range<u64>,
-    mut incidents: Vec<Arc<Incident>>,
+    incidents: &[Arc<Incident>],
     now: u64,
 ) -> NetworkReport {
-    let (fleet, settings) = (live.whole_fleet(), live.incidents.settings.load_full());
-    // The sums have used part of the selector's work limit. A selector that exceeded it stays refused.
-    if let Some(label) = query.label.as_ref().filter(|label| label.check().is_ok()) {
-        label.restart();
-    }
-    let scopes = selected_scopes(&fleet, query, &settings.topology);
+    let fleet = live.whole_fleet();
     let mut missing = Vec::new();
     if scopes.len() > MAX_SCOPES {
         missing.push(format!(
@@ -81,16 +70,19 @@ pub(super) fn make(
         .map(|scope| Series::zone(scope))
         .collect();
     let seconds = time.start / 1_000..time.end.div_ceil(1_000);
+    let graphs = if query.graphs { MAX_GRAPHS } else { 0 };
     // Availability does not depend on these files.
-    let history = summarize(live, &series, &seconds, now / 1_000).unwrap_or_else(|error| {
+    let history = summarize(live, &series, &seconds, graphs, now / 1_000).unwrap_or_else(|error| {
         missing.push(format!(
             "cannot read the history of delay and loss: {error}"
         ));
         PeriodSummaries::default()
     });
-    missing.extend(history.damage.clone());
+    missing.extend(history.notices.clone());
+    missing.extend(describe_unrecorded(scopes, &history));
 
-    incidents.retain(|incident| is_selected(incident, &fleet, query, &scopes));
+    let mut incidents = incidents.to_vec();
+    incidents.retain(|incident| is_selected(incident, &fleet, query, scopes));
     if incidents.len() > MAX_INCIDENTS {
         missing.push(format!(
             "the {MAX_INCIDENTS} largest of {} incidents are listed",
@@ -105,51 +97,30 @@ pub(super) fn make(
     sort_by_rank(&mut incidents, |incident| period(incident).start.into());
     NetworkReport {
         monitor,
-        scopes: rows(&scopes, &history, query.by.as_deref()),
+        scopes: rows(scopes, &history, query.by.as_deref()),
         incidents: incidents.iter().map(|one| (&**one).into()).collect(),
         missing: (!missing.is_empty()).then(|| missing.join("; ")),
+        graphs: history.graphs,
     }
 }
 
-fn selects(query: &ReportQuery, fleet: &Fleet, target: &Target) -> bool {
-    let (group, label) = (query.group.as_deref(), query.label.as_ref());
-    group.is_none_or(|group| *fleet.group_of(target).name == *group)
-        && label.is_none_or(|label| label.matches_target(fleet, target))
-}
-
-/// Returns the sites of the selected hosts, or finer zones if the query names their label.
-/// A host without that label gives a coarser zone, or else its group.
-fn selected_scopes<'a>(
-    fleet: &'a Fleet,
-    query: &ReportQuery,
-    topology: &'a [String],
-) -> BTreeMap<Scope<'a>, Coverage> {
-    let is_named = query.label_filter();
-    let finest = topology.iter().rposition(|level| is_named(level));
-    let levels = topology.get(..=finest.unwrap_or(0)).unwrap_or_default();
-    let mut scopes: BTreeMap<_, Coverage> = BTreeMap::new();
-    let mut previous = None;
-    for (_, target) in fleet.iter() {
-        let is_selected = selects(query, fleet, target);
-        // Neighbours usually share their labels.
-        let traits = (fleet.class_of(target).group, target.labels, is_selected);
-        if previous.replace(traits) == Some(traits) {
-            continue;
-        }
-        let zone = fleet.zone_of(target, levels);
-        // The host is in the figures of all these, but asks only for the row of the finest.
-        for depth in 0..=zone.len() {
-            let scope = match depth {
-                0 => vec![("group", &*fleet.group_of(target).name)],
-                _ => zone[..depth].to_vec(),
-            };
-            let coverage = scopes.entry(scope).or_default();
-            coverage.has_selected |= is_selected && depth == zone.len();
-            coverage.has_others |= !is_selected;
-        }
-    }
-    scopes.retain(|_, coverage| coverage.has_selected);
-    scopes
+/// Names the scopes whose row is missing.
+fn describe_unrecorded(
+    scopes: &BTreeMap<Scope<'_>, Coverage>,
+    history: &PeriodSummaries,
+) -> Option<String> {
+    let unrecorded: Vec<_> = scopes
+        .iter()
+        .zip(&history.summaries)
+        .filter(|((_, coverage), summary)| coverage.is_expected && summary.observed <= 0.0)
+        .map(|((scope, _), _)| Series::zone(scope).name().to_owned())
+        .collect();
+    (!unrecorded.is_empty()).then(|| {
+        format!(
+            "this period has no delay and loss for {}: the history lasts a year at most, and a new level of topology starts it anew",
+            names(unrecorded.into_iter(), 3)
+        )
+    })
 }
 
 /// Returns whether an incident has hosts that the query selects.
@@ -173,7 +144,10 @@ fn is_selected(
         .is_none_or(|group| incident.groups.contains(group));
     is_in_group
         && query.label.as_ref().is_none_or(|label| {
+            let mut whole = scopes.iter().filter(|(_, coverage)| !coverage.has_others);
             match members.clone().count() {
+                // Its hosts may have other labels by now.
+                _ if whole.any(|(scope, _)| scope.iter().all(has_label)) => true,
                 // Its hosts were removed.
                 0 => label.matches(None, |name| {
                     incident.headline.labels.get(name).map(Cow::from)
@@ -185,9 +159,9 @@ fn is_selected(
                     let has_zone = scopes.keys().any(|scope| is_shared(scope[0].0));
                     scopes.keys().any(|scope| {
                         !(has_zone && scope[0].0 == "group") && scope.iter().all(has_label)
-                    }) || members.any(|target| selects(query, fleet, target))
+                    }) || members.any(|target| query.selects(fleet, target))
                 }
-                _ => members.any(|target| selects(query, fleet, target)),
+                _ => members.any(|target| query.selects(fleet, target)),
             }
         })
 }
@@ -198,16 +172,18 @@ fn rows(
     history: &PeriodSummaries,
     by: Option<&str>,
 ) -> Vec<ScopeQuality> {
-    // Racks of several sites can have one name, and then share a row of availability.
-    let mut namesakes: HashMap<_, u32> = HashMap::new();
-    for scope in scopes.keys() {
-        *namesakes.entry(scope.last()).or_default() += 1;
-    }
     let rounded = |value: f64| (value * 1e6).round() / 1e6;
     let recorded = scopes
         .iter()
         .zip(&history.summaries)
         .filter(|(_, summary)| summary.observed > 0.0);
+    // Racks of several sites can have one name, and then share a row of availability.
+    let mut namesakes: HashMap<_, u32> = HashMap::new();
+    for (at, (scope, coverage)) in scopes.iter().enumerate() {
+        let summary = history.summaries.get(at);
+        let existed = coverage.is_expected || summary.is_none_or(|own| own.observed > 0.0);
+        *namesakes.entry(scope.last()).or_default() += u32::from(existed);
+    }
     recorded
         .map(|((scope, coverage), summary)| {
             let own = scope

@@ -2,7 +2,7 @@
 
 use std::{ops::Range, time::Duration};
 
-use heartprobe_fleet::{matchers::LabelMatchers, relabel::is_label_name};
+use heartprobe_fleet::{Fleet, Target, matchers::LabelMatchers, relabel::is_label_name};
 use heartprobe_time::{calendar, calendar::TimeZone};
 use heartprobe_web::api::{
     csv::AnswerFormat,
@@ -35,6 +35,9 @@ pub(super) struct ReportQuery {
     pub objective: Option<f64>,
     /// At most this many targets; as CSV usually all.
     limit: Option<PageSize>,
+    /// Also the graphs of the worst zones.
+    #[serde(default)]
+    pub graphs: bool,
     /// As JSON or CSV.
     #[serde(default)]
     pub format: AnswerFormat,
@@ -65,6 +68,13 @@ impl ReportQuery {
         move |name| {
             by.as_deref() == Some(name) || selector.as_ref().is_some_and(|own| own.uses_label(name))
         }
+    }
+
+    /// Returns whether it selects a target with today's labels.
+    pub fn selects(&self, fleet: &Fleet, target: &Target) -> bool {
+        let (group, label) = (self.group.as_deref(), self.label.as_ref());
+        group.is_none_or(|group| *fleet.group_of(target).name == *group)
+            && label.is_none_or(|label| label.matches_target(fleet, target))
     }
 
     /// Checks the question at `now`, and returns its period.

@@ -17,11 +17,13 @@ use heartprobe_verdicts::availability::Availability;
 use probe_common::index::TargetIndex;
 
 use super::{
-    costs::costliest,
+    costs::{self, costliest, count_by},
     query::{Period, ReportQuery},
+    scopes::{Coverage, Scope, Scopes},
     targets::TargetSums,
     types::{
-        AvailabilityReport, FleetReport, GroupAvailability, TargetAvailability, ZoneAvailability,
+        AvailabilityReport, FleetReport, GroupAvailability, NetworkReport, TargetAvailability,
+        ZoneAvailability,
     },
 };
 
@@ -63,6 +65,7 @@ struct Sums<'a> {
     groups: BTreeMap<&'a str, Sum>,
     zones: BTreeMap<Cow<'a, str>, Sum>,
     targets: TargetSums,
+    scopes: Scopes<'a>,
 }
 
 impl<'a> Sums<'a> {
@@ -75,7 +78,10 @@ impl<'a> Sums<'a> {
                 .as_deref()
                 .is_none_or(|group| period.labels.group() == group)
         };
-        let periods: Vec<_> = periods.iter().filter(in_group).collect();
+        let (periods, others): (Vec<_>, Vec<_>) = periods.iter().partition(in_group);
+        for period in others {
+            self.scopes.add_period(period, false);
+        }
         let Some(selector) = query.label.as_ref().filter(|_| !periods.is_empty()) else {
             return self.add(&periods, targets, query, numbers);
         };
@@ -99,12 +105,15 @@ impl<'a> Sums<'a> {
             parts.entry(selected.collect()).or_default().push(number);
         }
         for (selected, targets) in parts {
-            let periods = periods
-                .iter()
-                .zip(selected)
-                .filter(|&(_, is_selected)| is_selected);
-            let periods: Vec<_> = periods.map(|(&period, _)| period).collect();
-            self.add(&periods, targets, query, numbers);
+            let mut chosen = Vec::new();
+            for (&period, is_selected) in periods.iter().zip(selected) {
+                if is_selected {
+                    chosen.push(period);
+                } else {
+                    self.scopes.add_period(period, false);
+                }
+            }
+            self.add(&chosen, targets, query, numbers);
         }
     }
 
@@ -116,6 +125,9 @@ impl<'a> Sums<'a> {
         numbers: &TargetNumbers,
     ) {
         let Some(first) = periods.first() else { return };
+        for period in periods {
+            self.scopes.add_period(period, true);
+        }
         let mut one = Sum::default();
         one.add(periods.iter(), 1);
         self.total.add(periods.iter(), targets.len());
@@ -154,15 +166,19 @@ pub(super) fn make(
     period: &Period,
     outages: &[Arc<Incident>],
     now: u64,
+    network: &dyn Fn(&BTreeMap<Scope<'_>, Coverage>) -> NetworkReport,
 ) -> io::Result<(
     FleetReport,
     impl Iterator<Item = TargetAvailability> + Send + use<>,
 )> {
     let snapshot = live.snapshot();
-    let history =
-        FleetHistory::read_with_labels(folder, &snapshot, &period.time, now, query.label_filter())?;
+    let settings = live.incidents.settings.load_full();
+    let (is_named, levels) = (query.label_filter(), settings.topology.clone());
+    let is_needed = move |name: &str| is_named(name) || levels.iter().any(|level| level == name);
+    let history = FleetHistory::read_with_labels(folder, &snapshot, &period.time, now, is_needed)?;
     let mut sums = Sums {
         targets: TargetSums::new(query.row_limit()),
+        scopes: Scopes::new(query, &settings.topology),
         ..Sums::default()
     };
     for cohort in history.cohorts(&snapshot) {
@@ -173,12 +189,18 @@ pub(super) fn make(
         mut groups,
         zones,
         targets,
+        scopes,
     } = sums;
-    let row = |sum: Sum| {
+    let scopes = scopes.finish(history.numbers().fleet(), query);
+    let outages = costs::rank(outages, &targets.down(), &history);
+    let in_group = count_by(&outages, "group");
+    let in_zone = count_by(&outages, query.by.as_deref().unwrap_or_default());
+    let row = |sum: Sum, incidents: usize| {
         let ahead = sum.current.saturating_mul(period.remaining);
         let cause = sum.availability.cause;
         AvailabilityReport {
             cause: cause.map(|cause| history.cause(cause).to_owned()),
+            incidents: (incidents > 0 && sum.availability.outages > 0).then_some(incidents),
             ..AvailabilityReport::new(sum.availability, ahead, query.objective)
         }
     };
@@ -206,47 +228,60 @@ pub(super) fn make(
             .total_cmp(&other.availability.share().unwrap_or(1.0))
     });
     let time = |time| calendar::format(time, &calendar::TimeZone::UTC, "%Y-%m-%dT%H:%M:%SZ");
-    let archive = live.incidents.folder.get();
-    let archive = archive.map(|folder| archive::damage_since(folder, period.time.start));
-    let archive = archive.transpose()?.unwrap_or_default();
-    let damage = Damage::describe(history.damage().iter().chain(&archive));
-    let missing: Vec<_> = [
-        describe_shard(live, period.time.start),
-        describe_gaps(&history, period),
-        describe_repeats(&history, period),
-        damage,
-    ]
-    .into_iter()
-    .flatten()
-    .collect();
     let report = FleetReport {
         since: time(period.time.start),
         until: time(period.time.end),
-        missing: (!missing.is_empty()).then(|| missing.join("; ")),
+        missing: describe_missing(live, &history, period)?,
         time_zone: calendar::zone_name(&period.zone),
         objective: query.objective,
         target_count: total.targets,
-        total: row(total),
+        total: row(total, outages.len()),
         groups: (in_order.into_iter().chain(groups))
             .map(|(group, sum)| GroupAvailability {
                 group: group.to_owned(),
                 targets: sum.targets,
-                availability: row(sum),
+                availability: row(sum, in_group(group)),
             })
             .collect(),
         zones: (zones.into_iter())
             .map(|(zone, sum)| ZoneAvailability {
+                availability: row(sum, in_zone(&zone)),
                 zone: zone.into_owned(),
                 targets: sum.targets,
-                availability: row(sum),
             })
             .collect(),
-        incidents: costliest(outages, &targets.down(), &history),
+        incidents: costliest(&outages),
         targets: Vec::new(),
-        network: None,
+        network: Some(network(&scopes)),
     };
     let rows = targets.into_rows(history, period.remaining, query.objective);
     Ok((report, rows))
+}
+
+/// Says what the report lacks; `None` if it is complete.
+fn describe_missing(
+    live: &Live,
+    history: &FleetHistory,
+    period: &Period,
+) -> io::Result<Option<String>> {
+    let (damage, dropped) = match live.incidents.folder.get() {
+        Some(folder) => (
+            archive::damage_in(folder, &period.time)?,
+            archive::describe_dropped(folder, period.time.start)?,
+        ),
+        None => (Vec::new(), None),
+    };
+    let notices = [
+        describe_shard(live, period.time.start),
+        describe_gaps(history, period),
+        describe_repeats(history, period),
+        Damage::describe(history.damage().iter().chain(&damage)),
+        dropped,
+    ];
+    Ok(notices
+        .into_iter()
+        .flatten()
+        .reduce(|one, next| format!("{one}; {next}")))
 }
 
 /// Describes the time that counts twice because the clock was set back; `None` if there is none.

@@ -1,6 +1,7 @@
 //! The parts of a report.
 
 use heartprobe_fleet::TargetId;
+use heartprobe_latency::PeriodGraph;
 use heartprobe_live::incidents::report::IncidentReport;
 use heartprobe_verdicts::availability::Availability;
 use serde::{Deserialize, Serialize};
@@ -50,10 +51,13 @@ pub struct NetworkReport {
     pub monitor: Option<String>,
     /// The zones of the report's hosts, and the groups of those without a zone.
     pub scopes: Vec<ScopeQuality>,
-    /// The incidents of loss, delay, MTU, disputed hosts and partitions, the oldest first.
+    /// The incidents of loss, delay, MTU, flapping, disputed hosts and partitions, the oldest first.
     pub incidents: Vec<IncidentReport>,
     /// A notice of what these lists lack.
     pub missing: Option<String>,
+    /// The graphs of the worst scopes, the worst first, if they were asked for.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub graphs: Vec<PeriodGraph>,
 }
 
 /// The delay and loss of a whole zone or group.
@@ -157,6 +161,9 @@ pub struct AvailabilityReport {
     /// The same as time, s.
     #[serde(default)]
     pub budget_left_seconds: Option<f64>,
+    /// For a sum of targets: how many incidents had their outages, if any are known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub incidents: Option<usize>,
 }
 
 impl AvailabilityReport {
@@ -176,6 +183,7 @@ impl AvailabilityReport {
             mean_outage_seconds: of.mean_outage().map(seconds),
             longest_outage_seconds: seconds(of.longest),
             cause: None,
+            incidents: None,
             maintenance_seconds: seconds(of.maintenance),
             unobserved_seconds: seconds(of.unobserved),
             observed: of.observed(),

@@ -76,6 +76,9 @@ impl History {
         metrics: &MonitorMetrics,
         folder: HistoryFolder,
     ) -> io::Result<Self> {
+        live.incidents
+            .max_archive_bytes
+            .get_or_init(|| folder.most / 2);
         let runtime = runtime::Builder::new_current_thread()
             .enable_time()
             .build()?;

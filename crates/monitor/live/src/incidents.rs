@@ -60,6 +60,8 @@ pub struct IncidentBoard {
     pub network: ArcSwap<Network>,
     /// The folder of the [`archive`], if there is one.
     pub folder: OnceLock<PathBuf>,
+    /// The size limit of the [`archive`], bytes. Nothing is dropped until it is known.
+    pub max_archive_bytes: Arc<OnceLock<u64>>,
     /// The address of the monitor's page, with which the links of incidents begin.
     pub page_url: OnceLock<String>,
     /// The oldest release that must be able to read the storage after a rollback.

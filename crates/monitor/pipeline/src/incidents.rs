@@ -91,7 +91,13 @@ pub async fn start(
     live.incidents.publish(tracker.open(), ended);
     let storage = folder
         .map(|folder| {
-            IncidentStorage::start(folder, readable_by, has_state.then(|| tracker.open()))
+            let max_bytes = live.incidents.max_archive_bytes.clone();
+            IncidentStorage::start(
+                folder,
+                max_bytes,
+                readable_by,
+                has_state.then(|| tracker.open()),
+            )
         })
         .transpose()?;
     let gray = GrayFailures::new(

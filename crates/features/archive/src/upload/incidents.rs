@@ -96,7 +96,7 @@ impl IncidentUpload {
             let is_new = move |incident: &Incident| incident.headline.ended >= Some(since);
             let events = history.folder.clone();
             let read = move || {
-                let mut found = archive::find(&folder, usize::MAX, is_new)?;
+                let mut found = archive::find(&folder, since, usize::MAX, is_new)?;
                 add_copied_incidents(&events, &mut found, usize::MAX, &is_new).map(|()| found)
             };
             older = threads::run(read).await??;

@@ -5,7 +5,7 @@ use std::{fmt::Write as _, ops::Range};
 use heartprobe_http::problem::Problem;
 use heartprobe_live::incidents::report::rfc3339;
 use heartprobe_web::api::parameters::TimeParameter;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::{PERCENTILES, Point};
 
@@ -28,8 +28,8 @@ pub(super) fn times(
 }
 
 /// One step.
-#[derive(Debug, Serialize)]
-pub(super) struct LatencyStep {
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct LatencyStep {
     /// When it began.
     time: String,
     /// The 5th, 25th, 50th, 75th and 95th percentile of the round-trip times, s; `null`: there was no reply.

@@ -48,7 +48,11 @@ impl Subject {
             }
             (None, None, Some(label)) => {
                 let labels = &label.read(&overview.fleet)?;
-                let zone = Self::zone(&overview, &live.incidents.settings.load().topology, labels);
+                let settings = live.incidents.settings.load();
+                let mut zone = Self::zone(&overview, &settings.topology, labels);
+                if zone.series.is_none() {
+                    zone = Self::former_zone(&overview, &settings.topology, labels).unwrap_or(zone);
+                }
                 check_work(labels)?;
                 zone
             }
@@ -85,6 +89,9 @@ impl Subject {
             Some((index, _)) if overview.reading(index).is_none() => {
                 Some("only other monitors observe this host; their pages have its history")
             }
+            Some((_, target)) if fleet.class_of(target).history == Some(false) => Some(
+                "this host has no history of its own; set history: on for it, or look at its group or zone",
+            ),
             Some((_, target))
                 if !live
                     .extensions
@@ -92,7 +99,7 @@ impl Subject {
                     .records_hosts(fleet.class_of(target)) =>
             {
                 Some(
-                    "this host has no history of its own; set history: on for it, or look at its group or zone",
+                    "the fleet is too large to record each host; raise --storage.latency.size, set history: on for this host, or look at its group or zone",
                 )
             }
             Some(_) => None,
@@ -111,6 +118,40 @@ impl Subject {
             host: Some(id),
             labels,
         }
+    }
+
+    /// A zone that was closed or renamed keeps its past, under the labels of all its levels.
+    fn former_zone(
+        overview: &Overview<'_>,
+        topology: &[String],
+        selector: &LabelMatchers,
+    ) -> Option<Self> {
+        let (fleet, text) = (&overview.fleet, selector.to_string());
+        let labels = text.split(',').map(|condition| {
+            let (name, value) = condition
+                .split_once('=')
+                .filter(|(_, value)| !value.starts_with('~'))?;
+            Some((
+                name.trim().to_owned(),
+                value.trim_matches(['"', ' ']).to_owned(),
+            ))
+        });
+        let labels: BTreeMap<_, _> = labels.collect::<Option<_>>()?;
+        let path: Vec<_> = topology
+            .iter()
+            .filter_map(|level| Some((level.as_str(), labels.get(level)?.as_str())))
+            .collect();
+        let is_gone = path.len() == labels.len()
+            && !fleet
+                .iter()
+                .any(|(_, target)| selector.matches_target(fleet, target));
+        let series = Series::zone(&path);
+        is_gone.then(|| Self {
+            series: Some(series),
+            missing: Some("no host has these labels now".to_owned()),
+            labels,
+            ..Self::default()
+        })
     }
 
     /// Finds the coarsest zone that consists of exactly the hosts with these labels.

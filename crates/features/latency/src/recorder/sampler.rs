@@ -127,9 +127,21 @@ impl Sampler {
             downtime::forget_removed(&mut self.clocks, &self.fleet, &snapshot.fleet);
             let changed = snapshot.fleet.changes_since(&self.fleet);
             let changed = changed.filter(|_| self.topology == settings.topology);
+            if self.last_due.is_some() && self.topology != settings.topology {
+                tracing::info!(
+                    "topology has changed: zones below a new or removed level start a new history of delay and loss"
+                );
+            }
             (self.fleet, self.topology) = (snapshot.fleet.clone(), settings.topology.clone());
             let has_room = self.fleet.len() <= self.most_hosts;
             let had_room = self.board.has_room.swap(has_room, Relaxed);
+            if !has_room && (had_room || self.last_due.is_none()) {
+                tracing::warn!(
+                    "--storage.latency.size has room for {} hosts, but there are {}: delay and loss are recorded only for groups, zones and hosts with history: on",
+                    self.most_hosts,
+                    self.fleet.len()
+                );
+            }
             self.cursors
                 .resize(self.fleet.targets.len(), Cursor::default());
             self.clocks.resize(self.cursors.len(), OutageClock::NEW);

@@ -5,13 +5,17 @@ import { ask } from './api.js';
 import { choice, withParameters } from './choices.js';
 import { incidentLink, symptom } from './incidents.js';
 import { PERIODS, PeriodError, readPeriod } from './report-period.js';
-import { recordedMillis } from './smoke-plot.js';
+import { fitted } from './smoke.js';
+import { recordedMillis, smallPlot } from './smoke-plot.js';
 import { list, table } from './table.js';
 import { duration, element, number, showParts } from './text.js';
 import { LOCAL_ZONE } from './time-zone.js';
 
 /** How many hosts are listed. */
 const LISTED = 20;
+
+/** The width for which a graph is drawn, in pixels. It is scaled to fit the screen or the paper. */
+const GRAPH_WIDTH = 380;
 
 /** A report reads the whole history, so it is asked for again only after this time, ms. */
 const FRESH = 60_000;
@@ -30,7 +34,7 @@ const page = document.querySelector('#page');
 let last = { view: null, asked: 0, answer: null };
 
 /** @typedef {{ availability: ?number, outages: number, up_seconds: number, unknown_seconds: number, down_seconds: number, longest_outage_seconds: number, maintenance_seconds: number,
- *     observed: ?number, budget_left: ?number, budget_left_seconds: ?number, cause: ?string }} Times */
+ *     observed: ?number, budget_left: ?number, budget_left_seconds: ?number, cause: ?string, incidents?: number }} Times */
 
 /**
  * Returns the period of a view as it was written. Older links have `month`.
@@ -51,7 +55,7 @@ async function askReport(view) {
     const timeZone = zone || LOCAL_ZONE;
     const period = periodOf(view) ? readPeriod(periodOf(view), timeZone, Date.now()) : { since, until };
     const parameters = { ...period, time_zone: timeZone, group, label, by, objective };
-    return { ...(await ask('report', { ...parameters, limit: LISTED })), parameters };
+    return { ...(await ask('report', { ...parameters, limit: LISTED, graphs: true })), parameters };
 }
 
 /**
@@ -147,29 +151,56 @@ function content({ since, until, time_zone: timeZone, missing, objective, total,
     const row = (name, times, length = summed) => [
         name,
         percent(times.availability) + unknownPart(times),
-        number(times.outages),
+        number(times.outages) + (times.incidents ? ` (${number(times.incidents)} incident${times.incidents === 1 ? '' : 's'})` : ''),
         length(times.down_seconds),
         length(times.maintenance_seconds),
         ...(objective ? [budget(times, length)] : []),
-        times.cause ? `${lasted(times.longest_outage_seconds)}: ${times.cause}` : '',
+        lasted(times.longest_outage_seconds) + (times.target && times.cause ? `: ${times.cause}` : ''),
     ];
     const host = ({ group, target }) => element('a', { href: addressOf({ group, target }) }, target);
     const what = (incident) => [incidentLink(incident), symptom(incident, timeZone), time.format(new Date(incident.since))];
-    const cost = ({ incident, host_seconds: seconds }) => [...what(incident), hostHours(seconds)];
-    const degradation = (incident) => [...what(incident), incident.until ? duration((Date.parse(incident.until) - Date.parse(incident.since)) / 1e3) : 'not over'];
+    const cost = ({ incident, host_seconds: seconds }) => [...what(incident), summed(seconds)];
+    const degradation = (incident) => [...what(incident), incident.until ? lasted((Date.parse(incident.until) - Date.parse(incident.since)) / 1e3) : 'not over'];
     const down = targets.filter((target) => target.down_seconds > 0);
+    const worst = (network.graphs ?? []).map((graph) => ({ ...network.scopes.find(({ scope }) => scope === graph.scope), ...graph, since, until }));
+    const scopes = [...worst, ...network.scopes.filter(({ scope }) => !worst.some((graph) => graph.scope === scope))];
     return element(
         'div',
         { className: 'report' },
         element('p', { className: 'verdict' }, element('b', {}, percent(total.availability)), ` available${unknownPart(total)}${goal}${caveat}`),
         list(facts),
+        graphs(worst, scopes.length, timeZone),
         table(`By ${view.by}`, [view.by, ...columns], zones.map((zone) => row(zone.zone || '(none)', zone))),
         table('By group', ['Group', ...columns], groups.map((group) => row(group.group, group))),
-        table(network.monitor ? `Delay and loss, measured from ${network.monitor}` : 'Delay and loss', ['Scope', 'Median', 'p95', 'Loss', 'Measured for'], network.scopes.map(quality)),
+        table(network.monitor ? `Delay and loss, measured from ${network.monitor}` : 'Delay and loss', ['Scope', 'Median', 'p95', 'Loss', 'Measured for'], scopes.map(quality)),
         table('Incidents of loss and delay', ['Scope', 'What', 'Began', 'Lasted'], network.incidents.map(degradation)),
-        table('Incidents that cost the most', ['Scope', 'What', 'Began', 'Host-hours'], incidents.map(cost)),
+        table('Incidents that cost the most', ['Scope', 'What', 'Began', 'Down, summed'], incidents.map(cost)),
         table('Hosts that were down for longest', ['Host', ...columns], down.map((target) => row(host(target), target, lasted))),
-        element('p', { className: 'note' }, 'Host-hours are summed over hosts: 20 hosts that are down for 30 minutes make 10. Maintenance and time without a verdict do not count.'),
+        element('p', { className: 'note' }, 'Outages and their times are summed over hosts: 20 hosts that are down for 30 minutes make 20 outages and 10 host-hours. Maintenance and time without a verdict do not count.'),
+    );
+}
+
+/**
+ * Returns the section with the graphs of the worst scopes.
+ * @param {any[]} worst Each has its row of delay and loss, its steps and the period.
+ * @param {number} count How many scopes the report has.
+ * @param {string} timeZone
+ * @returns {HTMLElement}
+ */
+function graphs(worst, count, timeZone) {
+    const card = (graph) => {
+        const [name, median, p95, loss] = quality(graph);
+        const figures = element('span', { className: 'figures' }, `median ${median} · p95 ${p95} · loss ${loss}`);
+        return element('li', {}, element('b', {}, name), figures, smallPlot(fitted(graph, worst), GRAPH_WIDTH));
+    };
+    const keys = Object.entries({ median: 'median', inner: 'half of the replies', outer: '90 %', loss: 'loss', down: 'down' });
+    const legend = keys.map(([name, text]) => element('span', { className: `state ${name}` }, text));
+    return element(
+        'section',
+        { className: 'smoke', hidden: worst.length === 0 },
+        element('h2', {}, worst.length < count ? `Delay and loss over time: the worst ${worst.length} of ${number(count)}` : 'Delay and loss over time, worst first'),
+        element('ol', { className: 'graphs' }, ...worst.map(card)),
+        element('p', { className: 'choices' }, ...legend, timeZone === LOCAL_ZONE ? '' : `The graphs' times are in ${LOCAL_ZONE}.`),
     );
 }
 
@@ -186,17 +217,8 @@ function quality({ scope, requests, rtt_median_seconds: median, rtt_p95_seconds:
  * @param {number} seconds Summed over hosts.
  * @returns {string}
  */
-function hostHours(seconds) {
-    const hours = seconds / 3_600;
-    return hours < 0.01 ? '<0.01' : hours.toFixed(2);
-}
-
-/**
- * @param {number} seconds Summed over hosts.
- * @returns {string}
- */
 function summed(seconds) {
-    return seconds > 0 ? `${hostHours(seconds)} host-hours` : '–';
+    return seconds >= 3_600 ? `${(seconds / 3_600).toFixed(2)} host-hours` : lasted(seconds);
 }
 
 /**
@@ -223,7 +245,8 @@ function percent(fraction) {
  * @returns {string}
  */
 function lasted(seconds) {
-    return seconds > 0 ? duration(seconds) : '–';
+    const rest = seconds >= 60 && seconds < 3_600 ? Math.floor(seconds % 60) : 0;
+    return seconds > 0 ? duration(seconds) + (rest > 0 ? ` ${rest} s` : '') : '–';
 }
 
 /**

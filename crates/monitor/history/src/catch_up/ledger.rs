@@ -376,7 +376,7 @@ fn add_incidents(excerpt: &mut Excerpt, live: &Live) -> io::Result<()> {
         return Ok(());
     };
     let time = excerpt.time.clone();
-    let ended = archive::find(folder, usize::MAX, |incident| {
+    let ended = archive::find(folder, time.start, usize::MAX, |incident| {
         incident
             .headline
             .ended

@@ -435,7 +435,7 @@ fn damaged_copy_is_fetched_again_with_its_old_incidents() {
         ended.collect(),
         monitors[0].storage.path().join(archive::FOLDER),
     );
-    archive::append(&folder, &ended).unwrap();
+    archive::append(&folder, &ended, 0).unwrap();
     monitors[0].live.incidents.folder.set(folder).unwrap();
     monitors[0]
         .live

@@ -3,7 +3,7 @@
 use std::{
     io,
     path::{Path, PathBuf},
-    sync::{Arc, mpsc},
+    sync::{Arc, OnceLock, mpsc},
     time::{Duration, Instant},
 };
 
@@ -88,7 +88,7 @@ impl OpenIncidents {
 pub async fn read(folder: &Path) -> (Option<OpenIncidents>, Vec<Arc<Incident>>) {
     let open = FILE.read(folder, |json| OpenIncidents::parse(&json));
     let own = folder.to_owned();
-    let ended = disk::with_timeout(move || archive::find(&own, RECENT, |_| true));
+    let ended = disk::with_timeout(move || archive::find(&own, 0, RECENT, |_| true));
     let (mut open, ended, register) = tokio::join!(open, ended, register_file::read(folder));
     if let Some((open, register)) = open.as_mut().zip(register) {
         open.incidents.set_register(register);
@@ -126,6 +126,7 @@ impl IncidentStorage {
     /// Starts the writing thread. `saved` holds the open incidents that are already on disk, or is `None` without a file.
     pub fn start(
         folder: PathBuf,
+        max_archive_bytes: Arc<OnceLock<u64>>,
         readable_by: Release,
         saved: Option<Vec<Arc<Incident>>>,
     ) -> io::Result<Self> {
@@ -140,7 +141,8 @@ impl IncidentStorage {
                 mut ended,
             } in supervisor::messages(&inbox)
             {
-                let written = write(&folder, &open, &mut ended)
+                let max_bytes = max_archive_bytes.get().copied().unwrap_or(u64::MAX);
+                let written = write(&folder, &open, &mut ended, max_bytes)
                     .and_then(|()| register_file::write(&folder, &mut journal, &register));
                 failures.record(&folder, &written);
                 // The tracker may have ended.
@@ -261,12 +263,17 @@ impl IncidentStorage {
 }
 
 /// Writes the ended incidents first, and clears them: after a crash in between, an incident that is in both files has ended.
-fn write(folder: &Path, open: &OpenIncidents, ended: &mut Vec<Arc<Incident>>) -> io::Result<()> {
+fn write(
+    folder: &Path,
+    open: &OpenIncidents,
+    ended: &mut Vec<Arc<Incident>>,
+    max_bytes: u64,
+) -> io::Result<()> {
     if !ended.is_empty() {
         for incident in &mut *ended {
             Arc::make_mut(incident).headline.downgrade(open.readable_by);
         }
-        archive::append(folder, ended)?;
+        archive::append(folder, ended, max_bytes)?;
         ended.clear();
     }
     FILE.replace_json(folder, open)

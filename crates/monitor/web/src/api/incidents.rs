@@ -50,6 +50,9 @@ pub struct IncidentPage {
     pub new_incidents: usize,
     /// Where the next page begins, for `after`; `null`: this is the last one.
     pub next: Option<String>,
+    /// A notice if incidents of the period may have been dropped for lack of space.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub missing: Option<String>,
 }
 
 /// An incident with its members and its course.
@@ -168,6 +171,7 @@ pub(super) fn new_first(incidents: &mut [Arc<Incident>], now: u64) -> usize {
 /// Searches the archive, if it has incidents that memory lacks.
 async fn older(
     shared: &WebState,
+    since: u64,
     most: usize,
     is_wanted: impl Fn(&Incident) -> bool + Send + 'static,
 ) -> Result<Vec<Arc<Incident>>, Problem> {
@@ -180,7 +184,7 @@ async fn older(
         is_wanted(incident) && current.find(&incident.headline.id).is_none()
     };
     read_history(shared, move |events| {
-        let mut found = archive::find(&folder, most, &is_older)?;
+        let mut found = archive::find(&folder, since, most, &is_older)?;
         heartprobe_history::add_copied_incidents(events, &mut found, most, &is_older)?;
         Ok(found)
     })
@@ -205,11 +209,23 @@ pub async fn find(
         .last()
         .and_then(|oldest| oldest.headline.ended);
     if let missing @ 1.. = enough.saturating_sub(found.len())
-        && since.is_some_and(|since| Some(since) <= oldest)
+        && let Some(since) = since.filter(|&since| Some(since) <= oldest)
     {
-        found.extend(older(shared, missing, is_wanted).await?);
+        found.extend(older(shared, since, missing, is_wanted).await?);
     }
     Ok(found)
+}
+
+/// Returns a notice if incidents that ended after `since` may have been dropped for lack of space.
+pub async fn describe_dropped(shared: &WebState, since: Option<u64>) -> Option<String> {
+    let board = &shared.web.exporter.live.incidents;
+    let (since, folder) = (since?, board.folder.get()?.clone());
+    // An answer from memory must not wait for the disk.
+    if board.current().ended().nth(RECENT - 1)?.headline.ended < Some(since) {
+        return None;
+    }
+    let read = read_history(shared, move |_| archive::describe_dropped(&folder, since));
+    read.await.unwrap_or_else(|problem| Some(problem.1))
 }
 
 /// Lists incidents.
@@ -225,9 +241,12 @@ async fn list_incidents(
     })
     .await?;
     let new = new_first(&mut found, clock::unix_millis());
+    let is_last = found.len() <= first + limit;
+    let missing = describe_dropped(&shared, since.filter(|_| is_last)).await;
     Ok(answer(&IncidentPage {
+        missing,
         new_incidents: new.saturating_sub(first).min(limit),
-        next: (found.len() > first + limit).then(|| (first + limit).to_string()),
+        next: (!is_last).then(|| (first + limit).to_string()),
         incidents: found
             .iter()
             .skip(first)
@@ -281,7 +300,7 @@ async fn get_incident(
     );
     let incident = match live.incidents.current().find(&id).cloned() {
         Some(incident) => incident,
-        None => older(&shared, 1, move |incident| incident.headline.id == id)
+        None => older(&shared, 0, 1, move |incident| incident.headline.id == id)
             .await?
             .pop()
             .ok_or(missing)?,

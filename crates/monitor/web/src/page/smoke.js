@@ -85,7 +85,7 @@ export function fitted(report, graphs) {
  * @returns {string}
  */
 export function smokeSignature(smoke) {
-    return JSON.stringify([location.search, smoke?.parameters, smoke?.report?.steps.at(-1), smoke?.report?.incidents, smoke?.report?.shard, smoke?.report?.observers, smoke?.problem, innerWidth]);
+    return JSON.stringify([location.search, smoke?.parameters, smoke?.report?.steps.at(-1), smoke?.report?.incidents, smoke?.report?.missing, smoke?.report?.notices, smoke?.report?.shard, smoke?.report?.observers, smoke?.problem, innerWidth]);
 }
 
 /**
@@ -104,13 +104,15 @@ export function smokeSection(smoke, width) {
     if (report?.missing && !report.availability.some((period) => period.observed_seconds > 0)) {
         return section(title, element('p', { className: 'note' }, `No graph: ${report.missing}.`));
     }
+    const note = (text) => element('p', { className: 'note' }, text);
+    const notices = [report?.missing && `No longer recorded: ${report.missing}`, report?.damage, ...(report?.notices ?? []).map((text) => `Note: ${text}`)];
+    const notes = notices.filter(Boolean).map((text) => note(`${text}.`));
     const head = element('div', { className: 'smoke-head' }, title, ranges(parameters));
     if (problem || report.steps.length === 0) {
-        return section(head, element('p', { className: 'note' }, problem ?? report.damage ?? 'Nothing was recorded in this time. A step is added each minute.'));
+        return section(head, ...(notes.length > 0 ? notes : [note(problem ?? 'Nothing was recorded in this time. A step is added each minute.')]));
     }
     const zoom = (since, until) => go(withRange({ since: since.toISOString(), until: until.toISOString() }));
-    const damage = report.damage ? [element('p', { className: 'note' }, `${report.damage}.`)] : [];
-    return section(head, plot(fitted(report, [report]), width, zoom), availability(report.availability), ...damage);
+    return section(head, plot(fitted(report, [report]), width, zoom), availability(report.availability), ...notes);
 }
 
 /**
