@@ -1,15 +1,9 @@
 //! Summarizes whole periods of many series, for reports.
 //!
 //! The five percentiles of a 12-hour step blur a daily peak. So even a year is read by the hour,
-//! unless the hours were removed or take too long to read. A notice then says so.
+//! unless the hours were removed or are too many to read. A notice then says so.
 
-use std::{
-    collections::HashSet,
-    io,
-    ops::Range,
-    path::Path,
-    time::{Duration, Instant},
-};
+use std::{collections::HashSet, io, ops::Range, path::Path};
 
 use heartprobe_live::snapshot::Live;
 use serde::{Deserialize, Serialize};
@@ -35,11 +29,9 @@ const GRAPH_STEPS: u64 = 750;
 /// About this many steps of all series are in memory at once.
 const BATCH_STEPS: u64 = 300_000;
 
-/// The tier is chosen anew for each part of this length, s.
-const PART: u64 = 20 * HALF_DAYS.step;
-
-/// After this time, the rest of a long period is read in half days, or the request would time out.
-const READ_TIME: Duration = Duration::from_secs(3);
+/// A long period with more hours than this, in all series together, is read in half days. The
+/// request would time out otherwise.
+const MAX_HOURS: u64 = 3_000_000;
 
 const COARSE: &str =
     "median and p95 are partly estimated from 12-hour steps, which can hide daily peaks";
@@ -80,7 +72,7 @@ pub fn summarize(
     let Some(folder) = board.folder.get() else {
         return Ok(PeriodSummaries::default());
     };
-    let mut reader = PeriodReader::new(folder, times, READ_TIME)?;
+    let mut reader = PeriodReader::new(folder, times, series.len())?;
     let summaries = reader.summaries(series, board.tier_for(times, now, MAX_STEPS))?;
     let recorded = series.iter().zip(&summaries);
     let recorded = recorded.filter(|(_, summary)| graphs > 0 && summary.observed > 0.0);
@@ -102,17 +94,15 @@ struct PeriodReader<'a> {
     folder: &'a Path,
     /// The period, without the time before the first stored step.
     times: Range<u64>,
-    /// Before this time, only half days are left.
+    /// Before this time, only half days are read.
     hours_since: u64,
-    /// When to give up reading hours; `None` for a short period.
-    deadline: Option<Instant>,
     /// Whether a summary includes a half day.
     is_coarse: bool,
     damaged: DamagedFiles,
 }
 
 impl<'a> PeriodReader<'a> {
-    fn new(folder: &'a Path, times: &Range<u64>, read_time: Duration) -> io::Result<Self> {
+    fn new(folder: &'a Path, times: &Range<u64>, series: usize) -> io::Result<Self> {
         let mut starts = [times.end; TIERS.len()];
         for (start, tier) in starts.iter_mut().zip(TIERS) {
             *start = segment::list(folder, tier)?
@@ -122,16 +112,17 @@ impl<'a> PeriodReader<'a> {
         let [.., hours, half_days] = starts;
         let first = HALF_DAYS.floor(starts.into_iter().fold(times.end, u64::min));
         let times = times.start.max(first)..times.end;
-        let is_long = times.end > times.start + MAX_STEPS * HOURS.step;
+        let length = times.end.saturating_sub(times.start) / HOURS.step;
         Ok(Self {
             folder,
             times,
-            hours_since: if half_days < HALF_DAYS.floor(hours) {
+            hours_since: if length > MAX_STEPS && length * series as u64 > MAX_HOURS {
+                u64::MAX
+            } else if half_days < HALF_DAYS.floor(hours) {
                 hours.next_multiple_of(HALF_DAYS.step)
             } else {
                 0
             },
-            deadline: is_long.then(|| Instant::now() + read_time),
             is_coarse: false,
             damaged: DamagedFiles::new(),
         })
@@ -143,13 +134,8 @@ impl<'a> PeriodReader<'a> {
             (wanted, u64::MAX)
         } else if start < self.hours_since {
             (HALF_DAYS, self.hours_since)
-        } else if self
-            .deadline
-            .is_some_and(|deadline| Instant::now() >= deadline)
-        {
-            (HALF_DAYS, u64::MAX)
         } else {
-            (HOURS, (start + 1).next_multiple_of(PART))
+            (HOURS, u64::MAX)
         }
     }
 
@@ -205,7 +191,7 @@ mod tests {
     use crate::Store;
 
     #[test]
-    fn half_days_replace_hours_that_are_gone_or_slow_to_read() {
+    fn half_days_replace_hours_that_are_gone_or_too_many() {
         let (folder, series) = (tempfile::tempdir().unwrap(), [Series::group("web")]);
         let store = Store::new(folder.path().into(), u64::MAX);
         let times = 3 * 86_400..73 * 86_400;
@@ -221,15 +207,14 @@ mod tests {
                 store.write(tier, time, &step).unwrap();
             }
         }
-        let is_coarse = |read_time| {
-            let mut reader = PeriodReader::new(folder.path(), &times, read_time).unwrap();
+        let is_coarse = |count| {
+            let mut reader = PeriodReader::new(folder.path(), &times, count).unwrap();
             let all = reader.summaries(&series, HALF_DAYS).unwrap()[0];
             assert_eq!(all.observed as u64, 70 * 86_400);
             reader.is_coarse
         };
-        let ample = Duration::from_hours(1);
-        assert_eq!([ample, Duration::ZERO].map(is_coarse), [false, true]);
+        assert_eq!([1_000, 2_000].map(is_coarse), [false, true]);
         std::fs::remove_file(&segment::list(folder.path(), HOURS).unwrap()[0].path).unwrap();
-        assert!(is_coarse(ample));
+        assert!(is_coarse(1));
     }
 }
