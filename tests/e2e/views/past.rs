@@ -148,7 +148,7 @@ fn finished_periods_keep_their_figures_or_say_what_is_missing() {
     let browser = Browser::start(&net.monitor);
     browser.open(&format!("http://{}/report?{}", Daemon::web(), days(30, 61)));
     browser.until("document.querySelectorAll('.report .graphs svg').length === 3");
-    browser.until("document.querySelector('.report').innerText.match(/(?<=site=).../g).join() === 'fra,lon,ams,fra,lon,ams'");
+    browser.until("document.querySelector('.report').innerText.match(/(?<=site=).../g).join() === 'lon,fra,ams,lon,fra,ams'");
     browser.until("document.body.innerText.includes('2 min 55 s')");
     assert_quiet(&browser);
 

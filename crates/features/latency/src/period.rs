@@ -41,7 +41,7 @@ const COARSE: &str =
 pub struct PeriodSummaries {
     /// One for each series; none if the monitor records no history. `observed` is in seconds.
     pub summaries: Vec<Summary>,
-    /// The graphs of the series with the most downtime, loss and change of delay, the worst first.
+    /// The graphs of the series with the most downtime and loss, the worst first.
     pub graphs: Vec<PeriodGraph>,
     /// The series whose delay and loss now include HTTP or TLS targets.
     pub with_requests: HashSet<Series>,
@@ -171,7 +171,7 @@ impl<'a> PeriodReader<'a> {
         let tier = if self.is_coarse { HALF_DAYS } else { wanted };
         let (folder, times, damaged) = (self.folder, &self.times, &mut self.damaged);
         let keys: Vec<_> = series.iter().copied().map(Series::key).collect();
-        let ranked = rank(folder, &keys, tier, times.clone(), Order::Troubled, damaged)?;
+        let ranked = rank(folder, &keys, tier, times.clone(), Order::Worst, damaged)?;
         let mut graphs = Vec::new();
         for (at, _) in ranked.into_iter().take(count) {
             let points = read(folder, keys[at], tier, times.clone(), damaged)?;
