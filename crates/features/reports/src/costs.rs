@@ -69,12 +69,13 @@ pub(super) fn costliest(ranked: &[(f64, &Incident)]) -> Vec<IncidentCost> {
         .collect()
 }
 
-/// Returns a function that counts the incidents of hosts with a value of this label.
+/// Returns a function that counts the incidents of hosts with a value of this label. It returns
+/// 0 if that is uncertain, and the report then shows no count.
 pub(super) fn count_by<'a>(
     ranked: &[(f64, &'a Incident)],
     label: &str,
 ) -> impl Fn(&str) -> usize + use<'a> {
-    let (mut counts, mut everywhere) = (HashMap::<&str, usize>::new(), 0);
+    let (mut counts, mut is_certain) = (HashMap::<&str, usize>::new(), true);
     let mut add = |value: &'a str| *counts.entry(value).or_default() += 1;
     for &(_, incident) in ranked {
         if label == "group" {
@@ -85,11 +86,16 @@ pub(super) fn count_by<'a>(
                 .for_each(&mut add);
         } else if incident.values.contains(label, "") {
             // An incident with too many values to list matches any, even the empty one.
-            everywhere += 1;
+            is_certain = false;
         } else {
             let values = incident.values.iter().filter(|&(name, _)| name == label);
             values.map(|(_, value)| value).for_each(&mut add);
         }
     }
-    move |value: &str| counts.get(value).unwrap_or(&0) + everywhere
+    move |value: &str| {
+        counts
+            .get(value)
+            .filter(|_| is_certain)
+            .map_or(0, |count| *count)
+    }
 }
