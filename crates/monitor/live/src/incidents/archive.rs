@@ -164,6 +164,9 @@ fn visit(
     take: &mut dyn FnMut(Result<Incident, &Damage>) -> bool,
 ) -> io::Result<()> {
     for (number, file) in files(folder)? {
+        if heartprobe_os::threads::is_abandoned() {
+            return Err(io::ErrorKind::TimedOut.into());
+        }
         let text = match fs::read(&file) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
             text => text?,
