@@ -125,7 +125,7 @@ impl LossFinder {
         threshold: impl Into<f64>,
     ) -> Vec<Vec<TargetIndex>> {
         let threshold = threshold.into() / 100.0;
-        let mut tallies = Tallies::new(domains, losing);
+        let mut tallies = Tallies::new(domains, losing, threshold);
         for (own, hosts) in domains.runs(excluded) {
             tallies.exclude(own, hosts);
         }

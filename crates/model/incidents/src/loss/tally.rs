@@ -36,6 +36,8 @@ pub struct Tally {
     /// The pings per second to all hosts with loss.
     ping_rate: f64,
     hosts: u32,
+    /// The loss from which a domain that is not known counts as lossy.
+    full_threshold: f64,
     /// Whether the last search found the domain lossy.
     pub is_known: bool,
 }
@@ -59,13 +61,14 @@ fn gain(rate: f64, pings: u32, baseline: f64) -> f64 {
 }
 
 impl Tally {
-    const fn new(hosts: u32) -> Self {
+    const fn new(hosts: u32, full_threshold: f64) -> Self {
         Self {
             lost: [0; WINDOW as usize],
             losing: [0; SPANS.len()],
             squares: [0; SPANS.len()],
             ping_rate: 0.0,
             hosts,
+            full_threshold,
             is_known: false,
         }
     }
@@ -109,8 +112,9 @@ impl Tally {
         let leeway = if self.is_known { 1.5 } else { 1.0 };
         let (_, worst) = self.lost_and_blip(SPANS[at]);
         let is_moderate = f64::from(worst) < MODERATE_LOSS * f64::from(losing) * BLIP as f64;
+        // A few hosts that always lose pings must not keep a repaired scope lossy.
         let needed = MIN_SHARING_HOSTS
-            / if is_moderate || self.is_known {
+            / if rate > self.full_threshold && (is_moderate || self.is_known) {
                 2.0
             } else {
                 1.0
@@ -214,7 +218,7 @@ pub struct Tallies {
 }
 
 impl Tallies {
-    pub fn new(domains: &Domains, losing: &[LostPings]) -> Self {
+    pub fn new(domains: &Domains, losing: &[LostPings], threshold: f64) -> Self {
         let mut hosts = vec![0; domains.all.len()];
         for &(host, _) in losing.iter().filter(|(_, pings)| has_recent_loss(*pings)) {
             for &domain in domains.of(host) {
@@ -227,7 +231,7 @@ impl Tallies {
             .filter(|&domain| hosts[domain] >= LEAST_HOSTS)
         {
             positions[domain] = all.len();
-            all.push((domain, Tally::new(domains.all[domain].size)));
+            all.push((domain, Tally::new(domains.all[domain].size, threshold)));
         }
         for &(host, pings) in losing {
             let ping_rate = ping_rate(domains, host);

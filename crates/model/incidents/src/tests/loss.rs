@@ -316,6 +316,21 @@ fn few_bad_hosts_do_not_make_their_rack_lossy() {
 }
 
 #[test]
+fn few_bad_hosts_do_not_keep_a_repaired_scope_lossy() {
+    let domains = Domains::new(&fleet(2 * ROW * RACK, false), |_| None);
+    let excluded: Vec<_> = (40..ROW * RACK).map(TargetIndex).collect();
+    let mut finder = LossFinder::default();
+    let all: Vec<_> = (0..40)
+        .map(|host| (TargetIndex(host), 0x11_1111 << (host % 4)))
+        .collect();
+    assert_eq!(finder.find(&domains, &all, &excluded, 2)[0].len(), 40);
+    let six: Vec<_> = (0..6)
+        .map(|at| (TargetIndex(7 * at), 0b100_1001 << (14 + at % 3)))
+        .collect();
+    assert_eq!(finder.find(&domains, &six, &excluded, 2).concat(), []);
+}
+
+#[test]
 fn loss_that_grows_becomes_critical() {
     let mut run = Run::new(1);
     run.pass_in_steps(400, INTERVAL, &[(EIGHTY, 0.05)])
