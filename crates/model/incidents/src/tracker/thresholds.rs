@@ -65,6 +65,8 @@ pub const MAX_TRACED: usize = 2_000;
 pub const FLOOD_HOSTS: usize = 100;
 /// Up to this many lossy or slow sites get one incident each.
 pub const MAX_SEPARATE_SITES: usize = 3;
+/// More sites than this that turn lossy at once share a page, although it lacks their labels.
+pub const MAX_SITE_PAGES: usize = 10;
 /// A host counts as flapping for at most 20 minutes after its last outage.
 pub const FLAP_DECAY: Duration = Duration::from_mins(25);
 /// One loss rate has another cause than a second if it is this many times as high.
@@ -83,6 +85,9 @@ pub const MAX_REMOVED: usize = 10_000;
 
 /// The loss or delay of an incident with more hosts than this is measured less than once a second.
 pub const MEASURED_PER_SECOND: u64 = 2_000;
+/// The sites of an incident share a sample of this many hosts, but each gets the minimum.
+pub const SAMPLE_OF_SITES: usize = 2_000;
+pub const MIN_SAMPLE_OF_SITE: usize = 32;
 
 // Clusters.
 

@@ -12,8 +12,8 @@ use crate::{
     search::Finding,
     tracker::{
         due::facts::Facts,
-        thresholds::{MAX_SEPARATE_SITES, MIN_SHARED_HOSTS},
-        values::{Decision, Site, Sites, Topic, has, sort},
+        thresholds::{MAX_SEPARATE_SITES, MAX_SITE_PAGES, MIN_SHARED_HOSTS, OUTAGE_INTERVALS},
+        values::{Decision, OpenIncident, Site, Sites, Topic, has, interval_of, sort},
     },
 };
 
@@ -61,7 +61,7 @@ pub fn merge(facts: &Facts<'_>, topic: &Topic, findings: &mut Vec<Finding>) {
     let topology = &facts.step.settings.topology;
     let is_site = |finding: &Finding| matches!(&finding.scope, IncidentScope::Labels(own) if own.len() == 1 && topology.first() == Some(&own[0].0));
     let count = findings.iter().filter(|own| is_site(own)).count();
-    if topic.kind != IncidentKind::Loss || count <= MAX_SEPARATE_SITES {
+    if topic.kind != IncidentKind::Loss || count <= MAX_SITE_PAGES {
         return;
     }
     let merged = findings
@@ -81,6 +81,26 @@ pub fn merge(facts: &Facts<'_>, topic: &Topic, findings: &mut Vec<Finding>) {
             ..all
         }
     }));
+}
+
+/// Returns whether lossy hosts are in a site that an earlier incident of several sites has not
+/// reported. Joining it would notify nobody.
+pub fn has_new_site(facts: &Facts<'_>, open: &OpenIncident, hosts: &[TargetIndex]) -> bool {
+    let applies = open.headline().kind == IncidentKind::Loss
+        && hosts.len() >= MIN_SHARED_HOSTS as usize
+        && facts.clock > open.opened + interval_of(facts.fleet, hosts[0]) * OUTAGE_INTERVALS;
+    let Some(sites) = applies.then(|| Sites::of(facts.step, open)).flatten() else {
+        return false;
+    };
+    let members = sites.divide(open.hosts().map(|own| own.0));
+    sites
+        .divide(hosts.iter().copied())
+        .iter()
+        .any(|(site, new)| {
+            site.is_some()
+                && new.len() >= MIN_SHARED_HOSTS as usize
+                && new.len() > 2 * members.get(site).map_or(0, Vec::len)
+        })
 }
 
 /// Returns whether four in five sites of a scope suffer. Jittery hosts turn slow at random times,

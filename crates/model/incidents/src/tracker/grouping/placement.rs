@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Placement, draft, limit, machines, scopes, unwatched, whole_groups};
+use super::{Placement, by_site, draft, limit, machines, scopes, unwatched, whole_groups};
 use crate::{
     Headline, IncidentKind, IncidentScope, Pattern, Rule,
     tracker::{
@@ -99,7 +99,9 @@ pub fn place(
         own.scope = IncidentScope::Other;
         draft = draft::headline(facts, &own);
     }
-    if let Some(at) = standing_incident(facts, &draft) {
+    if let Some(at) = standing_incident(facts, &draft)
+        && !(has_room && by_site::has_new_site(facts, &facts.open[at], &own.hosts))
+    {
         return (Placement::Join(at), own);
     }
     if own.topic.kind.is_outage() && draft.pattern == Pattern::Outage {

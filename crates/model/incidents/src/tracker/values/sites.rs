@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use probe_common::index::TargetIndex;
 
-use super::step::Step;
+use super::{open::OpenIncident, step::Step};
 use crate::{Domains, IncidentScope, domains::Domain};
 
 /// `None` stands for all hosts without a site, or in one that is too small to be a scope.
@@ -23,6 +23,17 @@ impl<'a> Sites<'a> {
             domains: step.view.domains(),
             label,
         })
+    }
+
+    /// Returns the sites of the fleet, if an incident can span several.
+    pub fn of(step: &Step<'a>, open: &OpenIncident) -> Option<Self> {
+        let headline = open.headline();
+        let is_wide = !headline.is_single()
+            && headline.scope != IncidentScope::Other
+            && !headline
+                .labels
+                .contains_key(step.settings.topology.first()?);
+        is_wide.then(|| Self::new(step))?
     }
 
     /// Returns the site among the domains of a host.

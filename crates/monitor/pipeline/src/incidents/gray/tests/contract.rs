@@ -3,7 +3,7 @@
 mod checker;
 mod day;
 
-use std::{env, time::SystemTime};
+use std::{collections::BTreeMap, env, time::SystemTime};
 
 use heartprobe_live::maintenance::MaintenanceWindow;
 
@@ -70,6 +70,7 @@ fn play(day: &Day) -> Result<Vec<Arc<Incident>>, String> {
     for _ in 0..LEARNING {
         pass_second(&mut monitor, day, |_| Link::Clean);
     }
+    let mut covered = BTreeMap::new();
     for now in 0..day.length {
         let sites = (0..day.sites).filter(|&site| day.is_in_window(site, now));
         monitor
@@ -89,7 +90,7 @@ fn play(day: &Day) -> Result<Vec<Arc<Incident>>, String> {
         let mut result =
             (monitor.opened[known..].iter()).try_for_each(|own| checker.check_new(own));
         if now % 7 == 0 {
-            result = result.and_then(|()| checker.check_open(&open));
+            result = result.and_then(|()| checker.check_open(&open, &mut covered));
         }
         result.map_err(|breach| format!("{breach}, at {now} s of\n  {day:?}\n{}", list(&open)))?;
     }
@@ -151,6 +152,31 @@ fn four_lossy_sites_of_fifteen_page_without_a_warning() {
                 .iter()
                 .all(|own| own.headline.severity == Severity::Critical)
     });
+}
+
+#[test]
+fn four_lossy_sites_of_many_keep_their_labels() {
+    let day = |seed| Day::new(seed, 15, 20, 200).with(0..4, 0..200, Link::Lossy(30));
+    check(3, day, |opened| {
+        scopes(opened) == ["site=0", "site=1", "site=2", "site=3"]
+    });
+}
+
+#[test]
+fn sites_that_turn_lossy_later_page_again() {
+    for (sites, lossy) in [(15, 4), (60, 20)] {
+        let day = |seed| {
+            Day::new(seed, sites, 12, 500)
+                .with(0..lossy, 0..500, Link::Lossy(30))
+                .with(lossy..2 * lossy, 300..500, Link::Lossy(30))
+        };
+        check(2, day, |opened| {
+            let later = opened.iter().map(|own| &own.headline).filter(|own| {
+                own.severity == Severity::Critical && own.opened / 1_000 > LEARNING + 300
+            });
+            2 * later.map(|own| own.count).sum::<u32>() > 12 * lossy
+        });
+    }
 }
 
 #[test]
@@ -265,6 +291,6 @@ fn bad_member_of_a_small_bundle_is_an_incident_of_its_site() {
 #[test]
 fn gaps_that_recur_count_in_full() {
     let day = |seed| Day::new(seed, 3, 12, 1_200).with(0..1, 0..900, Link::Gaps);
-    // A warning comes first if the series begins with a part of a gap.
+    // A warning comes first because two gaps are no series yet.
     check(6, day, |opened| opened.len() <= 2);
 }
