@@ -11,9 +11,10 @@ use crate::{
     text,
     tracker::{
         thresholds::{
-            LOSS_FACTOR, MAX_NAMES, MIN_SHARED_HOSTS, MIN_STANDARD_ERRORS, UNEVEN_INTERVALS,
+            LOSS_FACTOR, MAX_NAMES, MIN_SAMPLE_OF_SITE, MIN_SHARED_HOSTS, MIN_STANDARD_ERRORS,
+            SAMPLE_OF_SITES, UNEVEN_INTERVALS,
         },
-        values::{Claim, Clock, OpenIncident, Sites, Step, has, interval_of},
+        values::{Claim, Clock, OpenIncident, Sites, Step, class_of, has, interval_of},
     },
 };
 
@@ -42,6 +43,7 @@ pub fn measure(step: &Step<'_>, open: &mut OpenIncident) {
     {
         open.edit().has_dead_paths = true;
     }
+    note_probes(step, open, &members);
     name_worst(step, open, &members);
 }
 
@@ -62,7 +64,7 @@ fn measured_members(step: &Step<'_>, open: &OpenIncident) -> Vec<TargetIndex> {
         });
         return lossy.flatten().collect();
     }
-    let Some(sites) = sites_of(step, open) else {
+    let Some(sites) = Sites::of(step, open) else {
         return Vec::new();
     };
     let is_failing = |&host: &TargetIndex| open.member(host).is_some_and(|own| own.was_failing);
@@ -73,28 +75,42 @@ fn measured_members(step: &Step<'_>, open: &OpenIncident) -> Vec<TargetIndex> {
     parts.into_values().flatten().collect()
 }
 
-/// Returns the sites of the fleet, if an incident can span several.
-fn sites_of<'a>(step: &Step<'a>, open: &OpenIncident) -> Option<Sites<'a>> {
-    let headline = open.headline();
-    let is_wide = !headline.is_single()
-        && headline.scope != IncidentScope::Other
-        && !headline
-            .labels
-            .contains_key(step.settings.topology.first()?);
-    is_wide.then(|| Sites::new(step))?
+/// Returns the hosts that stand for one of so many `sites`.
+fn sample(hosts: &[TargetIndex], sites: usize) -> Vec<TargetIndex> {
+    let size = (SAMPLE_OF_SITES / sites)
+        .max(MIN_SAMPLE_OF_SITE)
+        .min(hosts.len());
+    (0..size).map(|at| hosts[at * hosts.len() / size]).collect()
+}
+
+/// Notes whether most members of a loss incident are probed with requests instead of pings.
+pub fn note_probes(step: &Step<'_>, open: &mut OpenIncident, members: &[TargetIndex]) {
+    if open.headline().kind != IncidentKind::Loss {
+        return;
+    }
+    let hosts = sample(members, 1);
+    let classes = hosts
+        .iter()
+        .filter_map(|&host| class_of(step.view.fleet(), host));
+    let servers = classes.filter(|class| Measurement::counts_requests(class.probe));
+    let is_of_requests = 2 * servers.count() > hosts.len();
+    if is_of_requests != open.incident.is_of_requests {
+        open.edit().is_of_requests = is_of_requests;
+    }
 }
 
 /// Names the sites of these members, the worst first.
 pub fn name_worst(step: &Step<'_>, open: &mut OpenIncident, members: &[TargetIndex]) {
     let kind = open.headline().kind;
     let is_measured = matches!(kind, IncidentKind::Loss | IncidentKind::Slow);
-    let Some(sites) = is_measured.then(|| sites_of(step, open)).flatten() else {
+    let Some(sites) = is_measured.then(|| Sites::of(step, open)).flatten() else {
         return;
     };
     let parts = sites.divide(members.iter().copied()).into_iter();
+    let count = parts.len();
     let ranked = parts.filter_map(|(site, hosts)| {
         let site = site.filter(|_| hosts.len() >= MIN_SHARED_HOSTS as usize)?;
-        let harm = match step.view.measure(kind, &hosts)? {
+        let harm = match step.view.measure(kind, &sample(&hosts, count))? {
             Measurement::Loss { permille, .. } => permille,
             Measurement::Slow {
                 micros,
@@ -191,14 +207,22 @@ fn critical_sites(
     clock: Clock,
 ) -> Option<Vec<TargetIndex>> {
     let headline = open.headline();
-    if headline.kind != IncidentKind::Loss || headline.severity == Severity::Critical {
+    let can_escalate = |&host: &TargetIndex| {
+        let (settings, fleet) = (step.settings, step.view.fleet());
+        settings.severity(fleet, host, headline.kind, Severity::Critical) > headline.severity
+    };
+    if headline.kind != IncidentKind::Loss
+        || headline.severity == Severity::Critical
+        || !members.iter().any(can_escalate)
+    {
         return None;
     }
-    let mut parts = sites_of(step, open)?.divide(members.iter().copied());
+    let mut parts = Sites::of(step, open)?.divide(members.iter().copied());
     parts.retain(|site, hosts| site.is_some() && hosts.len() >= MIN_SHARED_HOSTS as usize);
+    let count = parts.len();
     let losses: Vec<_> = parts
         .into_values()
-        .filter_map(|hosts| Some((loss(step, &hosts)?, hosts)))
+        .filter_map(|hosts| Some((loss(step, &sample(&hosts, count))?, hosts)))
         .collect();
     let (critical, mild): (Vec<_>, Vec<_>) = losses.into_iter().partition(|own| own.0.1);
     let interval = interval_of(step.view.fleet(), critical.first()?.1[0]);
@@ -208,7 +232,8 @@ fn critical_sites(
     let age = clock.saturating_sub(open.opened).div_duration_f64(interval);
     let pings = (1.0 + age / 2.0).min(RECENT.into());
     let certain = critical.into_iter().filter(|((own, _), hosts)| {
-        own - usual > MIN_STANDARD_ERRORS * (usual / (pings * hosts.len() as f64)).sqrt()
+        let error = (usual / (pings * sample(hosts, count).len() as f64)).sqrt();
+        own - usual > MIN_STANDARD_ERRORS * error && hosts.iter().any(can_escalate)
     });
     Some(certain.flat_map(|own| own.1).collect::<Vec<_>>()).filter(|hosts| !hosts.is_empty())
 }

@@ -7,7 +7,7 @@ use heartprobe_fleet::{Fleet, Target};
 use probe_common::index::TargetIndex;
 
 use super::step::{Clock, START};
-use crate::{Headline, Incident, IncidentKind, Measurement};
+use crate::{Headline, Incident};
 
 /// How many references it keeps.
 pub const REFERENCES: usize = 10;
@@ -283,9 +283,6 @@ impl OpenIncident {
     /// Records the name and the labels of a member.
     pub fn note_target(&mut self, fleet: &Fleet, target: &Target) {
         let incident = self.edit();
-        incident.is_of_requests = incident.headline.kind == IncidentKind::Loss
-            && (incident.is_of_requests || incident.groups.is_empty())
-            && Measurement::counts_requests(fleet.class_of(target).probe);
         let labels = fleet.all_labels_of(target);
         incident.note_labels(
             Some(&fleet.group_of(target).name),
