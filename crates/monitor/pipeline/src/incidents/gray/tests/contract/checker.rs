@@ -49,6 +49,13 @@ impl Checker<'_> {
             .any(|link| link.kind() == Some(kind))
     }
 
+    /// The exception to promise 3: light loss may have to be found anew after that of all sites.
+    fn outlasts_wide_loss(&self, link: Link) -> bool {
+        matches!(link, Link::Lossy(..10))
+            && (0..self.day.sites).all(|site| self.has_suffered(site, IncidentKind::Loss))
+            && (0..self.day.sites).any(|site| self.day.link(site, self.now) == Link::Clean)
+    }
+
     pub fn check_new(&self, incident: &Incident) -> Result<()> {
         let (headline, sites) = (&incident.headline, self.sites(incident));
         ensure!(
@@ -78,7 +85,12 @@ impl Checker<'_> {
         self.check_figure(incident)
     }
 
-    pub fn check_open(&self, open: &[Arc<Incident>]) -> Result<()> {
+    /// `covered` has the last time at which each site had an incident for its fault.
+    pub fn check_open(
+        &self,
+        open: &[Arc<Incident>],
+        covered: &mut BTreeMap<u32, u64>,
+    ) -> Result<()> {
         let sites: Vec<_> = open.iter().map(|own| self.sites(own)).collect();
         for site in 0..self.day.sites {
             let link = self.day.link(site, self.now);
@@ -92,6 +104,17 @@ impl Checker<'_> {
                 ensure!(
                     counted(Severity::Critical) >= self.day.size,
                     "promise 1: site {site} is not critical"
+                );
+            }
+            // The count of jittery hosts wavers, so a site stays covered down to a quarter.
+            if 2 * counted(Severity::Warning) > self.day.size {
+                covered.insert(site, self.now);
+            } else if 4 * counted(Severity::Warning) <= self.day.size
+                && let Some(last) = covered.remove(&site)
+            {
+                ensure!(
+                    !self.has_lasted(site, self.now - last) || self.outlasts_wide_loss(link),
+                    "promise 3: site {site} has lost its incident"
                 );
             }
             if link != Link::Clean && self.has_lasted(site, 720) {
