@@ -2,7 +2,6 @@
 
 use std::fmt;
 
-use heartprobe_fleet::Probe;
 use serde::{Deserialize, Serialize};
 
 use crate::{IncidentScope, MeshScope, Severity};
@@ -48,11 +47,6 @@ fn percent(permille: u32) -> String {
 }
 
 impl Measurement {
-    /// Returns whether the loss of a probe includes requests that the server has failed.
-    pub const fn counts_requests(probe: Probe) -> bool {
-        matches!(probe, Probe::Http | Probe::Tls)
-    }
-
     /// Returns it in words. The label `cause` keeps the wording for pings, because silences and
     /// routes may match that.
     pub fn text(self, is_of_requests: bool) -> String {

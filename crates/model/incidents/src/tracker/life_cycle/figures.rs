@@ -92,7 +92,7 @@ pub fn note_probes(step: &Step<'_>, open: &mut OpenIncident, members: &[TargetIn
     let classes = hosts
         .iter()
         .filter_map(|&host| class_of(step.view.fleet(), host));
-    let servers = classes.filter(|class| Measurement::counts_requests(class.probe));
+    let servers = classes.filter(|class| class.probe.measures_server());
     let is_of_requests = 2 * servers.count() > hosts.len();
     if is_of_requests != open.incident.is_of_requests {
         open.edit().is_of_requests = is_of_requests;
