@@ -276,6 +276,8 @@ fn windows_during_a_shared_failure_never_drain_all_servers_of_haproxy() {
         );
         for ((_, target), serves) in fleet.iter().zip(&mut serves) {
             let word = check.word_for(&Subject::Target(fleet.id_of(target)), Zombie, &targets);
+            let if_dead = check.word_for(&Subject::Target(fleet.id_of(target)), Dead, &targets);
+            assert!(!if_dead.starts_with("up"), "{if_dead}");
             *serves = word == "up 100%" || word.is_empty() && *serves;
         }
         let drained = serves.iter().filter(|serves| !**serves).count();
