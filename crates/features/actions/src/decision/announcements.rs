@@ -14,7 +14,7 @@ use heartprobe_live::{
     readings::ServiceReading,
     verdicts::Verdict,
 };
-use heartprobe_time::Moment;
+use heartprobe_time::{Moment, nanos};
 use heartprobe_verdicts::{cause::Cause, verdict::State};
 use probe_common::index::{ServiceIndex, TargetIndex};
 
@@ -95,13 +95,20 @@ impl<'a> RuleVerdicts<'a> {
         (own.opinion() == State::Critical).then_some(own)
     }
 
-    fn misses_pings(self, host: TargetIndex) -> bool {
+    /// Returns the earliest time at which a host that misses its pings may have fallen silent.
+    fn silent_since(self, host: TargetIndex) -> Option<Moment> {
         let (fleet, verdict) = (&self.overview.fleet, self.overview.verdict(host));
-        fleet
-            .target(host)
-            .is_some_and(|own| fleet.class_of(own).pinged)
-            && matches!(verdict.state(), State::Critical | State::Dead)
-            && !is_known_alive(verdict)
+        let class = fleet.class_of(fleet.target(host)?);
+        let missed = match verdict.state() {
+            State::Critical => class.policy.critical_after.into(),
+            State::Dead => class.policy.dead_after,
+            _ => return None,
+        };
+        (class.pinged && !is_known_alive(verdict)).then(|| {
+            verdict
+                .since()
+                .saturating_sub(nanos(class.time_to_miss(missed)))
+        })
     }
 
     /// Returns the `unannounced` state if it has begun and the rule steers by it.
@@ -130,8 +137,11 @@ impl<'a> RuleVerdicts<'a> {
         let Some(own) = self.observed(service) else {
             // Votes carry neither the announcement nor a timeout that the sender has chosen. Assume
             // the default only if the host is silent too.
-            return (service.policy.timeout != 0 || self.misses_pings(service.target))
-                .then(|| verdict.since() + service.policy.limits(0).timeout);
+            let mut since = verdict.since();
+            if service.policy.timeout == 0 {
+                since = since.max(self.silent_since(service.target)?);
+            }
+            return Some(since + service.policy.limits(0).timeout);
         };
         own.restart_time().filter(|time| !time.is_zero())?;
         // If another process announced the restart, the silence began before the verdict.

@@ -194,6 +194,9 @@ fn overdue_service_neither_drains_its_host_nor_keeps_it_out() {
         pool.set(2, [Up, Critical]);
         pool.hear(2, opinion, 0);
         assert_eq!(pool.active(600), NOTHING);
+        pool.set(2, [Critical, Critical]);
+        assert_eq!(pool.active(3), NOTHING, "two lost pings");
+        pool.set(2, [Up, Critical]);
         pool.set_window(2, true);
         assert_eq!(pool.active(1), ["2"]);
         pool.set_window(2, false);
