@@ -173,7 +173,7 @@ impl RunArgs {
             && terminal::is_available(self.hosts.reads_stdin());
         let has_count = self.hosts.count.is_some();
         if has_screen && io::stderr().is_terminal() || has_count && !wants_log {
-            terminal::hold_log(has_screen);
+            terminal::hold_log();
         }
         let _folder = self.write_config(has_screen)?;
         if has_screen || has_count {

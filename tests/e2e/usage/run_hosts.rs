@@ -427,5 +427,13 @@ fn count_leaves_the_port_for_heartbeats_free_and_gives_cron_nothing_to_mail() {
     assert!(code == Some(0) && !sockets.contains(":4863 "), "{sockets}");
     run.signal(Signal::INT);
     assert_eq!(run.exit(WITHIN).code(), Some(0));
-    assert_eq!(run.stderr(), "");
+
+    let mut job = heartprobe_as_nobody();
+    job.args(["run", "-c1", "127.0.0.1"])
+        .stdout(std::process::Stdio::null());
+    let output = net.monitor.enter(|| job.output().unwrap());
+    assert!(
+        output.status.success() && output.stderr.is_empty(),
+        "{output:?}"
+    );
 }

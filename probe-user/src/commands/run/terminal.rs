@@ -16,6 +16,7 @@ use heartprobe_http::{
 };
 use heartprobe_os::{log, program::stop_signal};
 use rustix::{
+    fs::{FileType, fstat},
     process::getpgrp,
     termios::{tcgetpgrp, tcgetwinsize},
 };
@@ -42,7 +43,8 @@ const STATE_LOGS: [&str; 4] = [
     "heartprobe_pipeline::suspects",
 ];
 
-/// The module that warns if eBPF is unavailable. Cron would mail that after every run.
+/// The module that warns if eBPF is unavailable. That qualifies the summary, so it is left out if
+/// the summary goes to a file or to `/dev/null`. Cron would mail it after every run.
 const EBPF_LOG: &str = "heartprobe_daemon::loading";
 
 /// Returns whether this process may take over the terminal.
@@ -57,11 +59,13 @@ pub fn is_available(reads_stdin: bool) -> bool {
 
 /// Keeps warnings for the screen and for the end, and discards the rest of the log. Call it before
 /// the monitor starts, or a line can land on the screen.
-pub fn hold_log(has_screen: bool) {
+pub fn hold_log() {
     fn is_held(module: &str) -> bool {
         !STATE_LOGS.iter().any(|name| module.starts_with(name))
     }
-    if has_screen {
+    let is_pipe =
+        fstat(io::stdout()).is_ok_and(|own| FileType::from_raw_mode(own.st_mode).is_fifo());
+    if is_pipe || io::stdout().is_terminal() {
         log::hold_warnings(is_held);
     } else {
         log::hold_warnings(|module| is_held(module) && module != EBPF_LOG);
