@@ -106,7 +106,7 @@ fn split_cluster_shows_the_verdicts_of_its_majority() {
         &["3"],
     );
 
-    // A path that only one monitor loses is no downtime, but it is in that monitor's report.
+    // A path that only one monitor loses does not count as downtime, but it is in that monitor's report.
     let cut_path = |verb| {
         net.fleet.ip(&format!(
             "rule {verb} from 198.19.1.8/29 to 198.18.0.1 blackhole"

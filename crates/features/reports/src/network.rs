@@ -117,7 +117,7 @@ fn describe_unrecorded(
         .collect();
     (!unrecorded.is_empty()).then(|| {
         format!(
-            "this period has no delay and loss for {}: the history lasts a year at most, and a new level of topology starts it anew",
+            "this period has no delay and loss for {}: the history lasts a year at most, and a new level of topology restarts it",
             names(unrecorded.into_iter(), 3)
         )
     })
