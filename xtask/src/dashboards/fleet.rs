@@ -54,9 +54,9 @@ fn now() -> [Panel; 6] {
 fn hosts() -> [Panel; 4] {
     let down = "max by (group, target) (heartprobe_target_down_seconds)";
     let missed = "max by (group, target) (heartprobe_target_missed > 1)";
-    // Hosts that are not dead yet, and those of monitors up to 0.7.0, have no down time. Their
-    // missed pings stand in for it.
-    let listed = format!("bottomk(100, {down} or {missed})");
+    // Hosts that are not dead yet, and those of monitors up to 0.7.0, have no down time. They are
+    // ranked separately, because missed pings do not compare with seconds.
+    let listed = format!("(bottomk(100, {down}) or bottomk(100, {missed} unless {down}))");
     let column = |figure: &str| format!("{figure} and {listed}");
     [
         states("Hosts that are not up", "The highest number of hosts in each state except up.").query(
@@ -78,7 +78,7 @@ fn hosts() -> [Panel; 4] {
                     / sum without (state) (heartprobe_targets)
                 ))"#,
             ),
-        table("Newest outages", "The last hundred hosts that stopped answering, newest first. Click one to see its page.")
+        table("Newest outages", "The last hosts that stopped answering, newest first. Click one to see its page.")
             .size(16, 8)
             .leads_to("target", &["group", "target"])
             .sorted_by("Down for")
