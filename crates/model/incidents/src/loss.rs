@@ -89,6 +89,8 @@ fn has_ended(pings: u64) -> bool {
 #[derive(Debug, Default)]
 pub struct LossFinder {
     known: HashSet<IncidentScope>,
+    /// The hosts that the last search found.
+    hosts: Vec<TargetIndex>,
     trends: Trends,
 }
 
@@ -110,6 +112,7 @@ impl LossFinder {
             for scope in self.known.drain() {
                 self.trends.note_recovery(&scope);
             }
+            self.hosts = Vec::new();
             self.trends.sample([]);
         }
         is_needed
@@ -155,11 +158,17 @@ impl LossFinder {
             members: BTreeMap::new(),
         };
         let (mut found, mut samples) = (Vec::new(), Vec::new());
-        if tallies.all.iter().any(|tally| candidate(tally).is_some()) {
+        if !self.hosts.is_empty() || tallies.all.iter().any(|tally| candidate(tally).is_some()) {
             let losing: BTreeMap<_, _> = losing.iter().copied().collect();
             let mut done: BTreeSet<_> = excluded.iter().copied().collect();
             for _ in 0..MOST_SCOPES {
-                let candidates: Vec<_> = tallies.all.iter().filter_map(candidate).collect();
+                let mut candidates: Vec<_> = tallies.all.iter().filter_map(candidate).collect();
+                if candidates.is_empty() {
+                    self.hosts.retain(|&host| {
+                        !done.contains(&host) && domains.fleet().target(host).is_some()
+                    });
+                    candidates = remainders(domains, &tallies, &self.hosts, choices);
+                }
                 let is_losing = |host| losing.contains_key(&host) && !done.contains(&host);
                 let Some((best, mut hosts)) = choice.take(&candidates, is_losing) else {
                     break;
@@ -196,8 +205,26 @@ impl LossFinder {
             .filter_map(|(domain, tally)| Some((scope(*domain), tally.sample()?)));
         self.trends.noticeable = threshold / 2.0;
         self.trends.sample(samples.into_iter().chain(others));
+        self.hosts = found.concat();
         found
     }
+}
+
+/// Returns the domains that go on losing pings, although most of their hosts are about to be
+/// `released` by a wider scope. This is asked only once, so [`PENALTY`] does not apply.
+fn remainders(
+    domains: &Domains,
+    tallies: &Tallies,
+    released: &[TargetIndex],
+    choices: f64,
+) -> Vec<Candidate> {
+    let counts = domains.tally(domains.runs(released).into_iter());
+    counts
+        .into_iter()
+        .filter(|&(domain, hosts)| 2 * hosts > domains.all[domain].size)
+        .filter_map(|(domain, _)| tallies.get(domain)?.ongoing(domain))
+        .filter(|found| found.gain > choices)
+        .collect()
 }
 
 /// Returns the most significant of the domains that may have the highest rate. If three racks certainly lose more than their site, the

@@ -147,6 +147,13 @@ impl Tally {
         spans.max_by(|one, other| one.gain.total_cmp(&other.gain))
     }
 
+    /// Returns its loss above the full threshold, unless only the older pings show that.
+    pub fn ongoing(&self, domain: Domain) -> Option<Candidate> {
+        let (span, threshold) = (SPANS[1], self.full_threshold);
+        self.candidate(domain, threshold, threshold / 3.0)
+            .filter(|_| self.rate(self.lost[..span].iter().sum(), span) > threshold)
+    }
+
     /// Returns the loss of gaps that recur, although only one of them may be recent.
     pub fn between_gaps(&self, domain: Domain, threshold: f64) -> Option<Candidate> {
         let rate = gaps::rate(&self.lost, self.hosts).filter(|&rate| rate > threshold)?;

@@ -208,6 +208,19 @@ fn loss_that_grows_in_the_rest_of_a_recovered_incident_pages() {
 }
 
 #[test]
+fn only_sites_that_still_lose_outlast_the_loss_of_all() {
+    let day = |seed| {
+        Day::new(seed, 15, 20, 450)
+            .with(0..15, 0..200, Link::Lossy(6))
+            .with(0..2, 200..450, Link::Lossy(6))
+    };
+    check(4, day, |opened| {
+        let mut later = scopes(&opened[1..]).into_iter();
+        later.all(|scope| scope == "site=0" || scope == "site=1")
+    });
+}
+
+#[test]
 fn loss_of_the_uplink_that_grows_is_one_page() {
     let day = |seed| {
         let sites = [3, 15][seed as usize % 2];

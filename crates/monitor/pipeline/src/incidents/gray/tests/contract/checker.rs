@@ -49,13 +49,6 @@ impl Checker<'_> {
             .any(|link| link.kind() == Some(kind))
     }
 
-    /// The exception to promise 3: light loss may have to be found anew after that of all sites.
-    fn outlasts_wide_loss(&self, link: Link) -> bool {
-        matches!(link, Link::Lossy(..10))
-            && (0..self.day.sites).all(|site| self.has_suffered(site, IncidentKind::Loss))
-            && (0..self.day.sites).any(|site| self.day.link(site, self.now) == Link::Clean)
-    }
-
     pub fn check_new(&self, incident: &Incident) -> Result<()> {
         let (headline, sites) = (&incident.headline, self.sites(incident));
         ensure!(
@@ -113,7 +106,7 @@ impl Checker<'_> {
                 && let Some(last) = covered.remove(&site)
             {
                 ensure!(
-                    !self.has_lasted(site, self.now - last) || self.outlasts_wide_loss(link),
+                    !self.has_lasted(site, self.now - last),
                     "promise 3: site {site} has lost its incident"
                 );
             }
