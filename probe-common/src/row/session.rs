@@ -147,6 +147,7 @@ impl Row {
     }
 
     /// Returns the newest beat.
+    #[inline(always)]
     pub fn newest_beat(&self) -> NewestBeat {
         let (seq, session) = self.pong();
         NewestBeat {

@@ -45,7 +45,7 @@ const ASKED: RangeInclusive<u64> =
 
 /// How often to poll a service whose next beat would change its state. The kernel receives the beats of open sessions without waking
 /// the prober.
-const RECHECK: Duration = Duration::from_millis(200);
+pub const RECHECK: Duration = Duration::from_millis(200);
 
 /// The minimum timeout of a long session, such as that of a daily heartbeat. It is much longer than a short receive outage.
 const LONG_SESSION: Duration = Duration::from_hours(1);
@@ -234,6 +234,16 @@ fn restart_time(silence: u32) -> u64 {
 /// Returns the new state of a service that was in state `before`, and the delay (ns) until the next check. The delay is `None` if only
 /// a beat can change the state.
 pub fn judge(before: State, silence: Silence, limits: SilenceLimits) -> (State, Option<u64>) {
+    judge_polling(before, silence, limits, nanos(RECHECK))
+}
+
+/// Works like [`judge`], but a silent service is polled every `recheck` ns.
+pub fn judge_polling(
+    before: State,
+    silence: Silence,
+    limits: SilenceLimits,
+    recheck: u64,
+) -> (State, Option<u64>) {
     let Silence {
         beat,
         counted,
@@ -245,7 +255,7 @@ pub fn judge(before: State, silence: Silence, limits: SilenceLimits) -> (State, 
         && restarts
         && age < allowed
     {
-        return (State::Critical, Some((allowed - age).min(nanos(RECHECK))));
+        return (State::Critical, Some((allowed - age).min(recheck)));
     }
     if let Some(age) = beat
         && age < limits.overdue
@@ -257,7 +267,7 @@ pub fn judge(before: State, silence: Silence, limits: SilenceLimits) -> (State, 
         return (before, None);
     }
     if outage {
-        return (State::Unknown, Some(nanos(RECHECK)));
+        return (State::Unknown, Some(recheck));
     }
     // An announced restart keeps running out during a receive outage.
     let announced = limits.announced.saturating_sub(beat.unwrap_or(counted));
@@ -267,12 +277,12 @@ pub fn judge(before: State, silence: Silence, limits: SilenceLimits) -> (State, 
     }
     if beat.is_some_and(|age| age >= allowed) && before != State::Pending {
         // The monitor could not receive during part of the silence.
-        return (State::Unknown, Some(to_end.min(nanos(RECHECK))));
+        return (State::Unknown, Some(to_end.min(recheck)));
     }
     match before {
         State::Up if counted < limits.overdue => (State::Up, Some(limits.overdue - counted)),
-        State::Up | State::Critical => (State::Critical, Some(to_end.min(nanos(RECHECK)))),
-        State::Unknown => (before, Some(to_end.min(nanos(RECHECK)))),
+        State::Up | State::Critical => (State::Critical, Some(to_end.min(recheck))),
+        State::Unknown => (before, Some(to_end.min(recheck))),
         _ => (before, Some(to_end)),
     }
 }

@@ -11,6 +11,8 @@ mod judge;
 mod session;
 mod sources;
 mod summary;
+mod sweep;
+mod timers;
 mod warnings;
 
 use std::{
@@ -23,7 +25,11 @@ use std::{
 use heartprobe_fleet::{Fleet, Part, Service, SharedAddresses, UnknownServices};
 use heartprobe_rows::sessions::Sessions;
 use heartprobe_time::Moment;
-use heartprobe_verdicts::{cause::Cause, session::SilenceLimits, verdict::State};
+use heartprobe_verdicts::{
+    cause::Cause,
+    session::SilenceLimits,
+    verdict::{PingState, State},
+};
 use probe_common::{
     index::{ClassIndex, InterfaceIndex, RowIndex, ServiceIndex, TargetIndex},
     row::Row,
@@ -34,6 +40,7 @@ use self::{
     hosts::ServiceHosts,
     session::ServiceSession,
     sources::SourceIndex,
+    sweep::{Expectation, Sweep},
     warnings::{BeatWarning, BeatWarnings},
 };
 use crate::{context::Context, report::Report};
@@ -64,6 +71,7 @@ pub(super) struct Heartbeats {
     /// Changes for the kernel, which finds each service by the identity that its beats have now.
     pub(super) directory: Vec<DirectoryChange>,
     checks: BinaryHeap<Reverse<(Moment, ServiceIndex)>>,
+    sweep: Sweep,
     /// The interfaces by which beats have arrived at the sockets.
     interfaces: Vec<InterfaceIndex>,
     /// Services whose session was just opened, or that just reported a failure, here or to another monitor.
@@ -138,9 +146,12 @@ impl Heartbeats {
         })
     }
 
+    /// Returns whether a ping can change a target's opinion, although its ping state stays this.
     #[inline]
-    pub(super) fn has_services(&self, target: TargetIndex) -> bool {
-        self.hosts.get(target).is_some()
+    pub(super) fn awaits_pings(&self, target: TargetIndex, state: PingState) -> bool {
+        self.hosts.get(target).is_some_and(|host| {
+            !state.is_well() || !host.services.iter().all(|&own| self.sweep.is_regular(own))
+        })
     }
 
     /// Notes that a target has answered a ping that was `sent` then.
@@ -253,6 +264,7 @@ impl Heartbeats {
         let Some(known) = known else {
             return;
         };
+        self.sweep.expect(number, Expectation::Nothing);
         self.sources.remove(number, &known);
         self.release(number, row.identity());
         if self.names.get(&known.name) == Some(&number) {
@@ -411,37 +423,6 @@ impl Heartbeats {
     fn has_failed(&self, number: ServiceIndex, row: &Row) -> bool {
         self.get(number)
             .is_some_and(|known| known.has_failed(row.newest_beat()))
-    }
-
-    /// Schedules the next check of a service for `moment`.
-    fn schedule_check(&mut self, number: ServiceIndex, moment: Moment) {
-        if let Some(known) = self.get_mut(number) {
-            known.next_check = moment;
-            self.checks.push(Reverse((moment, number)));
-        }
-    }
-
-    /// Returns the next service that is due at `now`.
-    pub(super) fn due(&mut self, now: Moment) -> Option<ServiceIndex> {
-        while let Some(&Reverse((moment, number))) = self.checks.peek() {
-            if moment > now {
-                return None;
-            }
-            self.checks.pop();
-            // The check may have been rescheduled since, or the service removed.
-            if let Some(known) = self.get_mut(number)
-                && known.next_check == moment
-            {
-                known.next_check = Moment(0);
-                return Some(number);
-            }
-        }
-        None
-    }
-
-    /// Returns when the next service is due.
-    pub(super) fn next_check(&self) -> Option<Moment> {
-        self.checks.peek().map(|&Reverse((moment, _))| moment)
     }
 }
 

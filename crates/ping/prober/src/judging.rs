@@ -86,7 +86,7 @@ impl Prober {
         let class = self.context.class(row);
         !is_as_before
             || class.interval < class.timeout + 2 * COUNT_DELAY
-            || self.heartbeats.has_services(flight.target)
+            || self.heartbeats.awaits_pings(flight.target, state)
     }
 
     /// Judges a ping whose timeout has ended. `has_failed`: the host answered it with a failure, so nothing else is to blame.
@@ -281,8 +281,7 @@ impl Prober {
         if dies && self.follow_ups.deaths.defer(Silent::Target(target), now) {
             after.state = before.state;
         }
-        // With services, an answered ping can change the opinion even if the ping state stays the same.
-        if after == before && !self.heartbeats.has_services(target) {
+        if after == before && !self.heartbeats.awaits_pings(target, after) {
             return;
         }
         self.conclude(target, after, now);

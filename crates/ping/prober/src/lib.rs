@@ -225,6 +225,7 @@ impl Prober {
     fn check_fitness(&mut self, now: Moment) {
         if self.pace.check(&self.context, now) {
             self.pings.flights.shrink();
+            self.heartbeats.shrink();
             self.follow_ups.confirmations.shrink();
             self.ports.expire(now);
             self.follow_ups.subnets.expire(now);

@@ -99,16 +99,19 @@ impl Sessions {
     }
 
     /// Returns the index of a service's row.
+    #[inline]
     pub fn row_index(&self, service: ServiceIndex) -> RowIndex {
         RowIndex(self.first_row + service.0)
     }
 
     /// Returns the row of a service.
+    #[inline]
     pub fn row<'a>(&self, rows: &'a [Row], service: ServiceIndex) -> &'a Row {
         &rows[self.row_index(service)]
     }
 
     /// Returns the state of a service as this monitor sees it.
+    #[inline]
     pub fn state(&self, service: ServiceIndex) -> State {
         State::from_number(self.entries[service].state.load(Relaxed))
     }

@@ -72,10 +72,17 @@ impl Heartbeats {
             Some(number) if !is_query => self.record(number, beat, arrival, rows, sessions),
             _ => BeatFate::Duplicate,
         };
-        if let Some(number) = number
+        // A routine beat changes only the row. Any other one may change what the sweep cannot see.
+        let is_routine = fate.is_recorded()
+            && !beat.message().announces_restart()
+            && self.opened.last().copied() != number;
+        if let Some(number) = number.filter(|_| !is_routine)
             && let Some(known) = self.get(number)
         {
             sessions.remember(number, &known.memory);
+            if self.sweep.is_regular(number) {
+                self.schedule_check(number, arrival.at);
+            }
         }
         let row = number.map(|number| sessions.row(rows, number));
         let mut answer = self.answer(beat.message(), fate, number.zip(row));

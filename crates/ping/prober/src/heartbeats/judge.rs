@@ -15,12 +15,18 @@ use heartprobe_rows::outages::Port;
 use heartprobe_time::{Moment, nanos};
 use heartprobe_verdicts::{
     cause::Cause,
-    session::{CarriedSilence, Silence, SilenceLimits, judge},
+    session::{CarriedSilence, RECHECK, Silence, SilenceLimits, judge_polling},
     verdict::{Outcome, State},
 };
-use probe_common::index::{InterfaceIndex, ServiceIndex, TargetIndex};
+use probe_common::{
+    index::{InterfaceIndex, ServiceIndex, TargetIndex},
+    row::{Row, session::NewestBeat},
+};
 
-use super::{Heartbeats, ServiceSession};
+use super::{
+    Heartbeats, ServiceSession,
+    sweep::{Expectation, RegularBeats},
+};
 use crate::{context::Context, follow_ups::Parents, report::Report};
 
 /// How often a dead service is compared with its namesakes.
@@ -53,6 +59,11 @@ impl Heartbeats {
         let observed = &*context.observed;
         let row = observed.sessions.row(observed.table.rows(), service);
         let (before, newest) = (observed.sessions.state(service), row.newest_beat());
+        let known = self.get_mut(service)?;
+        if known.is_hidden && before == State::Unknown {
+            // This poll may be late, and nothing shows when the service stopped being hidden.
+            known.hidden = known.hidden.max(now.saturating_sub(nanos(RECHECK)));
+        }
         let known = self.get(service)?;
         let (target, is_new) = (known.target, Moment(newest.at) > known.checked);
         let mut limits = known.limits(newest, before);
@@ -82,7 +93,7 @@ impl Heartbeats {
         } else {
             let outage = silence.outage || is_hidden;
             let timeout = timeout.unwrap_or(limits.timeout);
-            judge(
+            judge_polling(
                 if is_in_doubt && is_hidden {
                     State::Unknown
                 } else {
@@ -90,6 +101,7 @@ impl Heartbeats {
                 },
                 Silence { outage, ..silence },
                 SilenceLimits { timeout, ..limits },
+                self.recheck(),
             )
         };
         if is_in_doubt && after == State::Unknown {
@@ -109,9 +121,14 @@ impl Heartbeats {
             self.restrict_kernel(context, service);
             set_health(context, target, row.health(), row.boot());
         }
-        if let Some(again) = again.or(recheck) {
-            self.schedule_check(service, now + again);
-        }
+        let is_healthy = after == State::Up && carried.is_none() && !is_hidden;
+        let regular = self.regular_beats(service, row, newest, now);
+        let next = match (regular.filter(|_| is_healthy), after) {
+            (Some(beats), _) => Expectation::Regular(beats),
+            (None, State::Critical | State::Unknown) => Expectation::Recovery { seq: newest.seq },
+            (None, _) => Expectation::Nothing,
+        };
+        self.plan_check(service, next, again.or(recheck).map(|delay| now + delay));
         if after == State::Dead {
             row.close_session();
         }
@@ -121,6 +138,7 @@ impl Heartbeats {
             is_from_peer = std::mem::take(&mut known.is_from_peer);
             known.forget_restart(is_back, now);
             observed.sessions.remember(service, &known.memory);
+            known.is_hidden = is_hidden;
             if is_hidden {
                 known.hidden = now;
             }
@@ -145,6 +163,24 @@ impl Heartbeats {
             report,
             awaits_link_check: is_silent && !is_checked,
             failed_interface: silence.outage.then_some(interface),
+        })
+    }
+
+    /// Returns what the sweep needs to watch a service; `None` if more than its row can change it.
+    fn regular_beats(
+        &self,
+        service: ServiceIndex,
+        row: &Row,
+        newest: NewestBeat,
+        now: Moment,
+    ) -> Option<RegularBeats> {
+        let known = self.get(service)?;
+        let limits = known.policy.limits(newest.session);
+        RegularBeats::new(known.target, row, newest, limits, now).filter(|_| {
+            known.claim().is_none()
+                && known.duplicate.is_none()
+                && known.memory.restart.until(newest.seq) == Moment(0)
+                && known.missing(row, 0) == known.lost(row)
         })
     }
 

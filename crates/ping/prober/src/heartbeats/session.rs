@@ -38,6 +38,8 @@ pub(crate) struct ServiceSession {
     pub(crate) stricter_since: Moment,
     /// Until when its beats may have been missed: no monitor ran, or all parents of its host were dead while it was silent.
     pub(crate) hidden: Moment,
+    /// Whether it was still hidden at its last check.
+    pub(super) is_hidden: bool,
     /// The silence of earlier runs, and the time of the beat that it followed.
     pub(crate) carried: (CarriedSilence, Moment),
     /// When the last beat arrived that was looked at.
@@ -101,6 +103,7 @@ impl ServiceSession {
             begun: now,
             stricter_since: now,
             hidden: Moment(0),
+            is_hidden: false,
             carried: Default::default(),
             checked: Moment(0),
             arrival: None,

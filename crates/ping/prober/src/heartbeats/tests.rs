@@ -4,6 +4,7 @@ mod parents;
 mod recordings;
 mod reloads;
 mod restarts;
+mod sweep;
 
 use std::{sync::mpsc::Receiver, time::Duration};
 

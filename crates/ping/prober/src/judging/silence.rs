@@ -10,6 +10,9 @@ use crate::{
     follow_ups::{ParentSilence, Parents, Silent},
 };
 
+/// How many due services one turn judges, so that pings go on when a million fall silent.
+const MAX_JUDGED: usize = 2048;
+
 impl Prober {
     /// Judges the services that have just opened a session or reported a failure. All beats until `read_until` have been read.
     pub(crate) fn judge_opened(&mut self, read_until: Moment) {
@@ -18,9 +21,13 @@ impl Prober {
         }
     }
 
-    /// Judges every service that is due at `read_until`, until when all beats have been read.
+    /// Judges the services that are due at `read_until`, until when all beats have been read.
     pub(crate) fn judge_sessions(&mut self, read_until: Moment) {
-        while let Some(service) = self.heartbeats.due(read_until) {
+        self.heartbeats.sweep(&self.context, read_until);
+        for _ in 0..MAX_JUDGED {
+            let Some(service) = self.heartbeats.due(read_until) else {
+                break;
+            };
             self.judge_service(service, read_until, false);
         }
     }

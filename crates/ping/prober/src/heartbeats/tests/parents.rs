@@ -155,3 +155,11 @@ fn gateway_with_only_beats_is_one_death() {
     );
     assert!(opinions.contains(&State::Unknown), "{opinions:?}");
 }
+
+#[test]
+fn late_poll_counts_no_silence_behind_a_dead_switch() {
+    let mut world = SwitchWorld::new("15s");
+    assert_eq!(world.after(17, DEAD), State::Unknown);
+    let states = [40, 54, 55].map(|seconds| world.after(seconds, WELL));
+    assert_eq!(states, [State::Unknown, State::Unknown, State::Dead]);
+}

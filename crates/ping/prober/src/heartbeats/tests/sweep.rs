@@ -1,0 +1,128 @@
+//! Healthy services have no timers, and their verdicts keep their times.
+
+use heartprobe_verdicts::verdict::Outcome;
+
+use super::{
+    reloads::{ReloadStage, ReloadWorld},
+    *,
+};
+
+const TENTH: u64 = SECOND / 10;
+
+/// A host that answers, with a service whose beats the kernel receives. Times are in tenths of a
+/// second.
+struct SweptWorld {
+    world: ReloadWorld,
+    tenths: u64,
+}
+
+impl SweptWorld {
+    fn new() -> Self {
+        let stage = ReloadStage {
+            config: "groups: [{name: a, services: [web], targets: [x]}]".into(),
+            names: [1, 2, 3],
+            beats: true,
+        };
+        let mut own = Self {
+            world: ReloadWorld::new(),
+            tenths: 0,
+        };
+        own.world.reload(&stage, own.now());
+        own.ping(Outcome::Good);
+        own.beat();
+        own
+    }
+
+    fn now(&self) -> Moment {
+        Moment(SECOND + self.tenths * TENTH)
+    }
+
+    fn ping(&mut self, outcome: Outcome) {
+        let now = self.now();
+        (self.world.prober).judge(TargetIndex(0), ClassIndex(0), outcome, now);
+    }
+
+    fn beat(&mut self) {
+        self.world.seq += 1;
+        let who = ["x", "web"].map(identity);
+        self.world.receive(who, [192, 0, 2, 1].into(), self.now());
+        self.world.prober.judge_opened(self.now());
+    }
+
+    /// Lets time pass, and returns the state of the service.
+    fn wait(&mut self, tenths: u64) -> State {
+        for _ in 0..tenths {
+            self.tenths += 1;
+            self.world.prober.judge_sessions(self.now());
+        }
+        self.sessions().state(FIRST)
+    }
+
+    fn sessions(&self) -> &Sessions {
+        &self.world.prober.context.observed.sessions
+    }
+
+    fn has_timer(&self) -> bool {
+        self.world.prober.heartbeats.next_check().is_some()
+    }
+}
+
+#[test]
+fn service_without_a_timer_dies_on_time_in_any_phase_of_the_sweep() {
+    for phase in 0..10 {
+        let mut own = SweptWorld::new();
+        for _ in 0..3 {
+            assert_eq!((own.wait(50 + phase), own.has_timer()), (State::Up, false));
+            own.beat();
+        }
+        assert_eq!(
+            [99, 1, 49, 1].map(|tenths| own.wait(tenths)),
+            [State::Up, State::Critical, State::Critical, State::Dead]
+        );
+    }
+}
+
+#[test]
+fn lost_beat_is_counted_two_seconds_after_the_next_one() {
+    let mut own = SweptWorld::new();
+    own.wait(53);
+    own.world.seq += 1;
+    own.beat();
+    for (tenths, lost, has_timer) in [(19, 0, true), (1, 1, false)] {
+        own.wait(tenths);
+        assert_eq!(
+            (own.sessions().lost(FIRST), own.has_timer()),
+            (lost, has_timer)
+        );
+    }
+}
+
+#[test]
+fn beat_revives_a_host_that_ignores_pings() {
+    let mut own = SweptWorld::new();
+    own.wait(10);
+    let now = own.now();
+    (own.world.prober.heartbeats).note_first_miss(TargetIndex(0), now);
+    for _ in 0..3 {
+        own.ping(Outcome::Missed);
+    }
+    own.wait(40);
+    assert_eq!(own.world.opinions().last(), Some(&State::Dead));
+    own.beat();
+    own.wait(10);
+    assert_eq!(own.world.opinions(), [State::Critical]);
+}
+
+#[test]
+fn mass_failure_slows_the_polls_but_neither_recovery_nor_death() {
+    let mut own = SweptWorld::new();
+    let others = std::iter::repeat_n(Reverse((Moment(u64::MAX), OTHER)), 250_000);
+    own.world.prober.heartbeats.checks.extend(others);
+    assert_eq!(own.world.prober.heartbeats.recheck(), 5 * SECOND);
+    assert_eq!(own.wait(101), State::Critical);
+    own.beat();
+    assert_eq!(
+        [10, 139, 1].map(|tenths| own.wait(tenths)),
+        [State::Up, State::Critical, State::Dead]
+    );
+}

@@ -1,0 +1,83 @@
+//! Decides when each service is judged next: by a timer, or when the sweep finds a change.
+
+use std::{cmp::Reverse, time::Duration};
+
+use heartprobe_time::{Moment, nanos};
+use heartprobe_verdicts::session::RECHECK;
+use probe_common::index::ServiceIndex;
+
+use super::{Heartbeats, sweep::Expectation};
+use crate::context::Context;
+
+/// Polls of silent services are this far apart on average, so a mass failure leaves time for pings.
+const POLL_SPACING: Duration = Duration::from_micros(20);
+
+/// The longest time between two polls of one silent service.
+const MAX_RECHECK: Duration = Duration::from_secs(5);
+
+impl Heartbeats {
+    /// Schedules the next check of a service for `moment`.
+    pub(super) fn schedule_check(&mut self, number: ServiceIndex, moment: Moment) {
+        if let Some(known) = self.get_mut(number) {
+            known.next_check = moment;
+            self.checks.push(Reverse((moment, number)));
+            self.sweep.expect(number, Expectation::Nothing);
+        }
+    }
+
+    /// Sets what has a service judged again. Regular beats make the timer for `at` unnecessary.
+    pub(super) fn plan_check(
+        &mut self,
+        number: ServiceIndex,
+        next: Expectation,
+        at: Option<Moment>,
+    ) {
+        match (next, self.get_mut(number), at) {
+            (Expectation::Regular(_), Some(known), _) => known.next_check = Moment(0),
+            (_, _, Some(at)) => self.schedule_check(number, at),
+            _ => {}
+        }
+        self.sweep.expect(number, next);
+    }
+
+    /// Returns the time between two polls of a silent service, ns. Its death does not wait for a
+    /// poll, and the sweep finds its recovery.
+    pub(super) fn recheck(&self) -> u64 {
+        (self.checks.len() as u64 * nanos(POLL_SPACING)).clamp(nanos(RECHECK), nanos(MAX_RECHECK))
+    }
+
+    /// Advances the sweep to `now`, and makes the services due that it finds.
+    pub(crate) fn sweep(&mut self, context: &Context, now: Moment) {
+        for number in self.sweep.advance(context, now) {
+            self.schedule_check(number, now);
+        }
+    }
+
+    /// Frees the memory that the timers of a start or of a mass failure have left.
+    pub(crate) fn shrink(&mut self) {
+        self.checks.shrink_to(2 * self.checks.len());
+    }
+
+    /// Returns the next service that is due at `now`.
+    pub(crate) fn due(&mut self, now: Moment) -> Option<ServiceIndex> {
+        while let Some(&Reverse((moment, number))) = self.checks.peek() {
+            if moment > now {
+                return None;
+            }
+            self.checks.pop();
+            // The check may have been rescheduled since, or the service removed.
+            if let Some(known) = self.get_mut(number)
+                && known.next_check == moment
+            {
+                known.next_check = Moment(0);
+                return Some(number);
+            }
+        }
+        None
+    }
+
+    /// Returns when the next service is due.
+    pub(crate) fn next_check(&self) -> Option<Moment> {
+        self.checks.peek().map(|&Reverse((moment, _))| moment)
+    }
+}
