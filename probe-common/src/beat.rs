@@ -2,10 +2,15 @@
 
 pub use crate::beat_fate::BeatFate;
 use crate::{
+    host::AckPermit,
     row::Row,
     siphash::Key,
-    wire::{Kind, Message, Packet},
+    wire::{ACK_WANTED, DETAILS_WANTED, Kind, Message, Packet},
 };
+
+/// The socket acknowledges one of this many beats. A sender that has had no ack for a while stops
+/// repeating its beats, and would otherwise never recover where raw frames do not reach it.
+pub const SOCKET_ACK_PERIOD: u32 = 64;
 
 /// Counts of beats, indexed by [`BeatFate`].
 pub type BeatFates = [u64; BeatFate::ALL.len()];
@@ -24,16 +29,23 @@ impl Beat {
     /// Checks everything that needs no row.
     #[inline(always)]
     pub fn verify(packet: &Packet, keys: &[Key; 2]) -> Result<Self, BeatFate> {
+        Self::verify_with_signer(packet, keys).map(|(beat, _)| beat)
+    }
+
+    /// Works like [`Self::verify`], and also returns the key that signed the beat.
+    #[inline(always)]
+    pub fn verify_with_signer<'a>(
+        packet: &Packet,
+        keys: &'a [Key; 2],
+    ) -> Result<(Self, &'a Key), BeatFate> {
         let Ok(message) = packet.message() else {
             return Err(BeatFate::Malformed);
         };
         if !matches!(message.kind, Kind::Beat) || message.epoch == 0 {
             return Err(BeatFate::Malformed);
         }
-        if packet.signer(keys).is_none() {
-            return Err(BeatFate::Forged);
-        }
-        Ok(Self { message })
+        let signer = packet.signer(keys).ok_or(BeatFate::Forged)?;
+        Ok((Self { message }, signer))
     }
 
     /// Returns the message.
@@ -42,12 +54,35 @@ impl Beat {
         &self.message
     }
 
-    /// Returns whether the daemon has to see it: it asks for an ack, reports a failure, or
-    /// announces a restart.
+    /// Returns whether it asks for an ack, reports a failure, or announces a restart. The daemon
+    /// has to see such a beat, unless it [is routine](Self::is_routine).
     #[inline(always)]
     pub const fn is_for_daemon(&self) -> bool {
         let message = &self.message;
         message.wants_ack() || message.reports_failure() || message.announces_restart()
+    }
+
+    /// Returns whether eBPF may acknowledge the beat at `now`, if [`Self::apply`] accepts it. It
+    /// must ask for nothing but an ack, and be neither a query nor a repeat.
+    #[inline(always)]
+    pub fn is_routine(&self, row: &Row, permit: AckPermit, now: u64) -> bool {
+        let (message, newest) = (&self.message, row.newest_beat());
+        message.flags & !DETAILS_WANTED == ACK_WANTED
+            && !message.announces_restart()
+            && message.seq > newest.seq
+            && !message.seq.wrapping_add(message.epoch).is_multiple_of(SOCKET_ACK_PERIOD)
+            // After the timeout, the daemon may be ending the session at this moment.
+            && now < newest.at + permit.timeout as u64 * 1_000_000
+    }
+
+    /// Returns the ack of a recorded beat.
+    #[inline(always)]
+    pub const fn ack(&self, permit: AckPermit) -> Message {
+        if self.message.wants_details() {
+            self.message.ack_expecting(permit.interval, permit.timeout)
+        } else {
+            self.message.ack()
+        }
     }
 
     /// Returns the identities of the host and of the service.

@@ -9,6 +9,9 @@ pub use crate::sizes::{DATAGRAM, UDP_HEADER};
 /// The IP protocol number of UDP.
 pub const UDP: u8 = 17;
 
+/// The offset of the checksum in a UDP header.
+pub const UDP_CHECKSUM: usize = 6;
+
 /// A ones' complement sum of up to 2³¹ words.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Sum(u64);

@@ -5,8 +5,11 @@
 //! [`HostCheck::refuse_only`]. A target whose name never matches, such as a virtual address,
 //! accepts every host. Pongs without an identity always count.
 
+mod service;
+
 use core::sync::atomic::Ordering::Relaxed;
 
+pub use self::service::AckPermit;
 use crate::{
     siphash::identity,
     word::{AtomicU16, AtomicU32},

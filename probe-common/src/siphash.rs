@@ -22,6 +22,15 @@ impl Key {
         }
     }
 
+    /// Returns a number that tells keys apart, and is never 0. It is cheap enough for each packet,
+    /// but reveals bits of the key, so it must not leave the machine.
+    #[inline(always)]
+    pub const fn fingerprint(&self) -> u32 {
+        const ODD: u64 = 0x9e37_79b9_7f4a_7c15;
+        let mixed = self.k0.wrapping_mul(ODD).rotate_left(32) ^ self.k1;
+        (mixed.wrapping_mul(ODD) >> 32) as u32 | 1
+    }
+
     /// Returns whether this is the all-zero key, with which an unkeyed fleet works.
     pub const fn is_zero(&self) -> bool {
         self.k0 == 0 && self.k1 == 0

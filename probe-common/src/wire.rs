@@ -186,6 +186,7 @@ impl Message {
     }
 
     /// Returns whether it asks for an ack with details.
+    #[inline(always)]
     pub const fn wants_details(&self) -> bool {
         self.wants_ack() && self.flags & DETAILS_WANTED != 0
     }
@@ -219,6 +220,7 @@ impl Message {
 
     /// Returns the ack of this beat, which differs only in its kind.
     #[must_use]
+    #[inline(always)]
     pub const fn ack(&self) -> Self {
         Self {
             kind: Kind::Ack,
@@ -229,6 +231,7 @@ impl Message {
     /// Returns the ack of this beat, with the interval between two beats that the monitor expects,
     /// and its session timeout, ms.
     #[must_use]
+    #[inline(always)]
     pub const fn ack_expecting(&self, interval: u32, session: u32) -> Self {
         Self {
             target: interval,

@@ -174,8 +174,9 @@ impl<const N: usize> FramePart<N> {
         self.write::<B, M>(a);
     }
 
+    /// Reads a big-endian integer at `AT`.
     #[inline(always)]
-    fn u16<const AT: usize>(self) -> u16 {
+    pub fn u16<const AT: usize>(self) -> u16 {
         u16::from_be_bytes(self.read::<AT, 2>())
     }
 

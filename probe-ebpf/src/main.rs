@@ -14,6 +14,7 @@
     reason = "the macros of aya hand the context over so"
 )]
 
+mod ack;
 mod frame;
 mod maps;
 mod receive;
@@ -25,10 +26,11 @@ mod transmit;
 
 use aya_ebpf::{
     bindings::{TC_ACT_SHOT, TC_ACT_UNSPEC, xdp_action},
+    helpers::bpf_redirect,
     macros::{classifier, raw_tracepoint, xdp},
     programs::{RawTracePointContext, TcContext, XdpContext},
 };
-use probe_common::{index::InterfaceIndex, maps::Reflection, simulation::Reply};
+use probe_common::{beat::BeatFate, index::InterfaceIndex, maps::Reflection, simulation::Reply};
 
 use crate::{
     frame::{Foreign, Frame},
@@ -70,8 +72,10 @@ pub fn receive_tc(ctx: TcContext) -> i32 {
     }
     // SAFETY: the kernel passes a valid `__sk_buff`.
     let interface = InterfaceIndex(unsafe { (*ctx.skb.skb).ifindex });
-    match consume(&Frame::from(&ctx), interface) {
-        Ok(()) => TC_ACT_SHOT,
+    match consume(&Frame::from(&ctx), interface, Some(&ctx)) {
+        // SAFETY: the helper takes two integers.
+        Ok(MessageFate::Acked) => (unsafe { bpf_redirect(interface.0, 0) }) as i32,
+        Ok(_) => TC_ACT_SHOT,
         // Continue with the next filter.
         Err(Foreign) => TC_ACT_UNSPEC,
     }
@@ -80,19 +84,29 @@ pub fn receive_tc(ctx: TcContext) -> i32 {
 #[inline(always)]
 fn receive_message(ctx: &XdpContext) -> u32 {
     let interface = InterfaceIndex(ctx.ingress_ifindex() as u32);
-    match consume(&Frame::from(ctx), interface) {
-        Ok(()) => xdp_action::XDP_DROP,
+    match consume(&Frame::from(ctx), interface, None) {
+        Ok(MessageFate::Acked) => xdp_action::XDP_TX,
+        Ok(_) => xdp_action::XDP_DROP,
         Err(Foreign) => xdp_action::XDP_PASS,
     }
 }
 
 #[inline(always)]
-fn consume(frame: &Frame, interface: InterfaceIndex) -> Result<(), Foreign> {
-    match receive::receive(frame, interface)? {
+fn consume(
+    frame: &Frame,
+    interface: InterfaceIndex,
+    tc: Option<&TcContext>,
+) -> Result<MessageFate, Foreign> {
+    let fate = receive::receive(frame, interface, tc)?;
+    match fate {
         MessageFate::Pong(fate) => maps::count(&maps::FATES, fate as u32),
         MessageFate::Beat(fate) => maps::count(&maps::BEATS, fate as u32),
+        MessageFate::Acked => {
+            maps::count(&maps::BEATS, BeatFate::Ok as u32);
+            maps::count(&maps::ACKS, 0);
+        }
     }
-    Ok(())
+    Ok(fate)
 }
 
 /// Writes time and tag into this monitor's pings as they leave.

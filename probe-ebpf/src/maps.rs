@@ -55,6 +55,14 @@ pub static SETTINGS: Array<Settings> = Array::with_max_entries(1, 0);
 #[map]
 pub static LEASE: Array<u64> = Array::with_max_entries(1, 0);
 
+/// Until when beats may be acknowledged, in monotonic ns. The prober renews it.
+#[map]
+pub static ACK_LEASE: Array<u64> = Array::with_max_entries(1, 0);
+
+/// The number of acks.
+#[map]
+pub static ACKS: PerCpuArray<u64> = PerCpuArray::with_max_entries(1, 0);
+
 /// Pongs by fate.
 #[map]
 pub static FATES: PerCpuArray<u64> = PerCpuArray::with_max_entries(Fate::ALL.len() as u32, 0);
@@ -130,8 +138,10 @@ pub fn row(number: u32) -> Option<Entry> {
 /// Returns the entry of a service, if this monitor knows it.
 #[inline(always)]
 pub fn service(identity: &[u64; 2]) -> Option<Entry> {
+    // The last part that exists usually has most services.
     let number = (0..DIRECTORY_BOUNDS.len() as u32)
-        .map_while(|part| SERVICES.get(part))
+        .rev()
+        .filter_map(|part| SERVICES.get(part))
         // SAFETY: the value is copied at once. If user space replaces it meanwhile, the caller
         // notices, because each row holds its service's identity.
         .find_map(|part| unsafe { part.get(identity) }.copied())?;
@@ -144,6 +154,12 @@ pub fn is_leased() -> bool {
     LEASE
         .get(0)
         .is_some_and(|&until| until == 0 || now() < until)
+}
+
+/// Returns whether the [`ACK_LEASE`] holds at `now`.
+#[inline(always)]
+pub fn may_ack(now: u64) -> bool {
+    ACK_LEASE.get(0).is_some_and(|&until| now < until)
 }
 
 /// Returns whether an address belongs to this host.

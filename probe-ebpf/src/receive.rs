@@ -4,6 +4,7 @@
 //! its destination is a local address, or if its tag and epoch prove that it answers a ping of this
 //! very process. So valid pongs need no address lookup.
 
+use aya_ebpf::programs::TcContext;
 use probe_common::{
     address::Address,
     beat::{Beat, BeatFate},
@@ -14,6 +15,7 @@ use probe_common::{
 };
 
 use crate::{
+    ack,
     frame::{self, Datagram, Foreign, Frame, StampAnswer},
     maps::{self, CLASSES, SETTINGS},
 };
@@ -22,14 +24,20 @@ use crate::{
 pub enum MessageFate {
     Pong(Fate),
     Beat(BeatFate),
+    /// A recorded beat, whose frame now holds the ack.
+    Acked,
 }
 
 /// Validates a message that arrived on `interface` for one of this monitor's ports, and records it
-/// in its row. The caller then drops the frame. Messages that need a decision or a reply from the
-/// daemon pass to its sockets, which apply the same rules. A rate-limited sample of invalid packets
-/// and overdue replies also reaches the sockets.
+/// in its row. The caller then drops the frame, or sends the ack. Messages that need a decision
+/// from the daemon pass to its sockets, which apply the same rules. A rate-limited sample of
+/// invalid packets and overdue replies also reaches the sockets. `tc` is the context at TC ingress.
 #[inline(always)]
-pub fn receive(frame: &Frame, interface: InterfaceIndex) -> Result<MessageFate, Foreign> {
+pub fn receive(
+    frame: &Frame,
+    interface: InterfaceIndex,
+    tc: Option<&TcContext>,
+) -> Result<MessageFate, Foreign> {
     let settings = SETTINGS.get(0).ok_or(Foreign)?;
     let datagram = Datagram::parse_with_echo(frame, icmp::REPLY).ok();
     // A STAMP reply can have the same length as a message, so check the magic.
@@ -44,7 +52,7 @@ pub fn receive(frame: &Frame, interface: InterfaceIndex) -> Result<MessageFate, 
     }
     if settings.ports.is_for_beats(port) && datagram.probe == ProbeKind::Heartprobe {
         require_local(datagram.destination.0)?;
-        return beat(&datagram, settings).map(MessageFate::Beat);
+        return beat((frame, tc), &datagram, settings);
     }
     Err(Foreign)
 }
@@ -147,23 +155,32 @@ fn record(
 }
 
 /// Records a beat of an open session. Beats of unknown services or senders, failure reports and
-/// requests for an ack pass to the socket. An ack from eBPF would not prove that the daemon runs.
+/// announced restarts pass to the socket.
 #[inline(always)]
-fn beat(datagram: &Datagram, settings: &Settings) -> Result<BeatFate, Foreign> {
-    let beat = match Beat::verify(&datagram.packet()?, &settings.keys) {
-        Ok(beat) => beat,
-        Err(fate) => return maps::limited(fate),
+fn beat(
+    frame: (&Frame, Option<&TcContext>),
+    datagram: &Datagram,
+    settings: &Settings,
+) -> Result<MessageFate, Foreign> {
+    let (beat, key) = match Beat::verify_with_signer(&datagram.packet()?, &settings.keys) {
+        Ok(verified) => verified,
+        Err(fate) => return maps::limited(MessageFate::Beat(fate)),
     };
-    if beat.is_for_daemon() {
+    let entry @ (row, source, check) = maps::service(&beat.identity()).ok_or(Foreign)?;
+    // Only the daemon notes which key a sender uses.
+    if !check.admits_beats_by(key) {
         return Err(Foreign);
     }
-    let (row, source, _) = maps::service(&beat.identity()).ok_or(Foreign)?;
+    if beat.is_for_daemon() {
+        ack::acknowledge(frame, datagram, (&beat, key), entry)?;
+        return Ok(MessageFate::Acked);
+    }
     // Only the daemon knows the other monitors, which may relay beats.
     if !source.admits_beats_from(datagram.source.0) {
         return Err(Foreign);
     }
     match beat.apply(row, maps::now()) {
         Ok(BeatFate::Stranger) | Err(_) => Err(Foreign),
-        Ok(fate) => Ok(fate),
+        Ok(fate) => Ok(MessageFate::Beat(fate)),
     }
 }

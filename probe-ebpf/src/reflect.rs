@@ -94,7 +94,7 @@ fn is_plain<const N: usize>(datagram: &Datagram<N>) -> bool {
 /// Swaps source and destination in all headers. `payload` is the ones' complement sum of the new
 /// payload, which has the length of the old one.
 #[inline(always)]
-fn turn<const N: usize>(datagram: &Datagram<N>, payload: Sum) {
+pub fn turn<const N: usize>(datagram: &Datagram<N>, payload: Sum) {
     turn_addresses(datagram);
     let udp = datagram.udp;
     udp.swap::<0, 2, 2>();

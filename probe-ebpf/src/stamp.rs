@@ -3,7 +3,7 @@
 
 use aya_ebpf::{bindings::BPF_F_MARK_MANGLED_0, programs::TcContext};
 use probe_common::{
-    checksum::{Sum, UDP_HEADER},
+    checksum::{Sum, UDP_CHECKSUM, UDP_HEADER},
     icmp,
     maps::ProbeKind,
     wire::Kind,
@@ -17,8 +17,7 @@ use crate::{
 /// The indexes of the timestamp and the tag among the 64-bit words of a message.
 const TIME: usize = 3;
 const TAG: usize = 7;
-/// Offsets of the checksum in the headers of UDP and ICMP.
-const UDP_CHECKSUM: usize = 6;
+/// The offset of the checksum in an ICMP header.
 const ICMP_CHECKSUM: usize = 2;
 
 /// Writes the time and the new tag into a ping of this monitor.

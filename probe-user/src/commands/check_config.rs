@@ -464,10 +464,5 @@ fn pings(class: &Class, [v4, v6]: [u64; 2]) -> Traffic {
 
 /// Returns the beats of the IPv4 and IPv6 hosts of a class.
 fn beats(class: &Class, [v4, v6]: [u64; 2]) -> Traffic {
-    let services = class.services.iter();
-    let of_each = |nanos: u64| 1.0 / Duration::from_nanos(nanos).as_secs_f64();
-    let beats: f64 = services
-        .map(|expected| of_each(expected.policy.limits(0).interval))
-        .sum();
-    Traffic::of_each(v4, v6) * beats
+    Traffic::of_each(v4, v6) * class.beat_rate()
 }

@@ -268,6 +268,15 @@ impl Class {
         }
     }
 
+    /// Returns the heartbeats a second that the services on each of its targets should send.
+    pub fn beat_rate(&self) -> f64 {
+        let intervals = self
+            .services
+            .iter()
+            .map(|own| own.policy.limits(0).interval);
+        intervals.map(|interval| 1e9 / interval as f64).sum()
+    }
+
     /// Returns the settings for datagrams, whose [times](Probe::max_timeout) fit into 32 bits.
     pub fn probe_policy(&self) -> maps::ProbePolicy {
         let nanos = |time: Duration| u32::try_from(time.as_nanos()).unwrap_or(u32::MAX);

@@ -330,7 +330,9 @@ impl HopThread {
 
     fn wants_raw_frames(&self, request: &RouteRequest, routing: &Routing) -> bool {
         let load = FleetLoad::of(&request.fleet, &self.network, routing, request.paths);
-        self.map.is_some() && choice::wants_raw_frames(request.engine, load.rate)
+        // eBPF needs the next hops for its acks, even if sockets send the pings.
+        let rate = load.rate.max(load.beat_rate.round());
+        self.map.is_some() && choice::wants_raw_frames(request.engine, rate)
     }
 
     /// Returns this machine's source addresses for the paths by which raw frames may be sent.

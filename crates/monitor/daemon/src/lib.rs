@@ -188,6 +188,7 @@ impl Daemon {
             port: config.beats.port,
             needed: services > 0 || config.beats.adopt > 0 || config.features.expect_beats(),
             kernel: pages.clone(),
+            ack_lease: kernel.as_mut().and_then(Kernel::take_ack_lease),
             unknown_services,
         };
         let mut monitor =

@@ -23,6 +23,8 @@ pub struct FleetLoad {
     pub rate: f64,
     /// The same by the interface that they leave by: for a VLAN that is its parent.
     pub rates: BTreeMap<InterfaceIndex, f64>,
+    /// The heartbeats a second that the configured services are expected to send.
+    pub beat_rate: f64,
     /// The flows that conntrack has if sockets send all pings.
     flows: f64,
     /// The TCP and HTTP probes in flight if all hosts are silent, and how many descriptors they may take.
@@ -46,6 +48,7 @@ impl FleetLoad {
         }
         for (kind, &count) in &routing.counts {
             let (class, count) = (&fleet.classes[kind.class.get()], f64::from(count));
+            load.beat_rate += count * class.beat_rate();
             if !kind.has_address || !class.pinged {
                 continue;
             }

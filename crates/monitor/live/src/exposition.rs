@@ -76,11 +76,12 @@ impl Exporter {
         )
     }
 
-    /// Returns the sums of all sources.
+    /// Returns the sums of all sources, and adds their new acks to the metrics.
     pub fn received(&self) -> Received {
         let mut received = Received::default();
         for source in &self.sources {
             received.add(&source.received());
+            self.metrics.pings.acks.inc_by(source.take_acks());
         }
         received
     }

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use heartprobe_kernel::Pages;
+use heartprobe_kernel::{AckLease, Pages};
 use heartprobe_live::snapshot::Live;
 use heartprobe_metrics::MonitorMetrics;
 use heartprobe_net::udp::{Waker, wait};
@@ -36,6 +36,8 @@ pub struct Driver {
     pub engines: ProberEngines,
     /// The kernel's directory of services, where it takes beats in.
     pub directory: Option<Arc<Pages>>,
+    /// The lease under which the kernel acknowledges beats.
+    pub ack_lease: Option<AckLease>,
     /// Carries the prober's reports to the publisher.
     pub reports: mpsc::Sender<PublisherMessage>,
     /// Its health is written here.
@@ -137,7 +139,11 @@ impl Driver {
             }
             self.prober.turn(self.engines.as_engine(), &SystemClock)?;
             self.forward_reports();
-            if let Some(share) = measured.until(clock::monotonic()) {
+            let now = clock::monotonic();
+            if let Some(lease) = &mut self.ack_lease {
+                lease.renew(now);
+            }
+            if let Some(share) = measured.until(now) {
                 self.live.observed.probers.set_busy(self.number, share);
             }
             self.wait(waker)?;

@@ -334,6 +334,7 @@ impl Monitor {
             prober,
             engines,
             directory: beat_options.kernel,
+            ack_lease: beat_options.ack_lease,
             reports: self.reports.clone(),
             live: self.live.clone(),
             metrics: self.metrics.clone(),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use heartprobe_engine::BeatSockets;
 use heartprobe_fleet::UnknownServices;
-use heartprobe_kernel::Pages;
+use heartprobe_kernel::{AckLease, Pages};
 use heartprobe_metrics::MonitorMetrics;
 use heartprobe_rows::{received::ReceiveCounters, wrong_keys::WrongKeys};
 
@@ -31,6 +31,8 @@ pub struct BeatOptions {
     pub needed: bool,
     /// The kernel's directory of services, where it takes beats in.
     pub kernel: Option<Arc<Pages>>,
+    /// The lease under which the kernel acknowledges beats.
+    pub ack_lease: Option<AckLease>,
     /// Gets unknown services whose beats have a valid tag.
     pub unknown_services: UnknownServices,
 }

@@ -1,8 +1,8 @@
-//! The sockets for beats: the kernel leaves some of them to user space, such as all that ask for an ack.
+//! The sockets for the beats that the kernel leaves to user space.
 //!
-//! Sessions are opened in user space and continue in the kernel. So the kernel needs no memory of
-//! earlier senders, and a living service costs one look for each beat. Acks are sent by the
-//! process, because the kernel would send them even if the process hangs.
+//! Sessions are opened in user space and continue in the kernel, which therefore needs no memory of
+//! earlier senders. A beat that asks for an ack arrives here, unless the fleet uses raw frames and
+//! the beat is routine.
 //!
 //! Services have rows after those of targets, in the same table, with their own numbers.
 //!
@@ -126,18 +126,15 @@ impl BeatSockets {
                 let has_wrong_tag = matches!(verified, Err(BeatFate::Forged));
                 let fate = match verified {
                     Err(fate) => fate,
-                    Ok((packet, beat)) => {
-                        let signer = packet.signer(keys);
+                    Ok((beat, key)) => {
                         let arrival = Arrival {
                             source: datagram.source,
                             interface: datagram.interface,
                             at: datagram.received,
-                            key: signer.map(KeyId::of),
+                            key: Some(KeyId::of(key)),
                         };
                         let (fate, answer) = on_beat(&beat, arrival);
-                        if let Some(answer) = answer
-                            && let Some(key) = signer
-                        {
+                        if let Some(answer) = answer {
                             if answers.len() >= BATCH {
                                 socket.flush(answers);
                             }
@@ -167,11 +164,13 @@ impl BeatSockets {
     }
 }
 
-/// Returns the beat of a datagram, if its tag is valid.
-fn verify(datagram: &ReceivedDatagram<'_>, keys: &[Key; 2]) -> Result<(Packet, Beat), BeatFate> {
+/// Returns the beat of a datagram and the key that signed it, if its tag is valid.
+fn verify<'a>(
+    datagram: &ReceivedDatagram<'_>,
+    keys: &'a [Key; 2],
+) -> Result<(Beat, &'a Key), BeatFate> {
     let packet = Packet::from_bytes(datagram.bytes).map_err(|_| BeatFate::Malformed)?;
-    let beat = Beat::verify(&packet, keys)?;
-    Ok((packet, beat))
+    Beat::verify_with_signer(&packet, keys)
 }
 
 fn report_wrong_key(datagram: &ReceivedDatagram<'_>, senders: &WrongKeys, log: &mut LogLimit<()>) {

@@ -9,6 +9,7 @@
 //! `kernel/build.rs` refuses an object whose digest does not match the sources. `cargo xtask test
 //! --only lint` builds it again, and fails if the same compiler gives other bytes.
 
+mod ack_lease;
 mod attach;
 pub mod check;
 mod filter;
@@ -24,7 +25,10 @@ pub mod simulate;
 mod syscall;
 mod transmit;
 
-use std::sync::Arc;
+use std::sync::{
+    Arc,
+    atomic::{AtomicU64, Ordering::Relaxed},
+};
 
 use aya::maps::{Array, MapData, MapError, PerCpuArray};
 use heartprobe_rows::{
@@ -37,10 +41,8 @@ use probe_common::{
     maps::{Fate, ProbePolicy, Settings},
 };
 
-use self::{
-    attach::AttachedInterface, local::LocalAddresses, maps::MapValue, transmit::TransmitMaps,
-};
 pub use self::{
+    ack_lease::AckLease,
     attach::Hook,
     hops::{HopMap, HopTable},
     link::{AttachError, Mode, XdpMode, index_of},
@@ -48,6 +50,9 @@ pub use self::{
     pages::{FleetSize, Pages},
     programs::{Loader, Programs},
     transmit::{TransmitError, Transmitter, test_frame},
+};
+use self::{
+    attach::AttachedInterface, local::LocalAddresses, maps::MapValue, transmit::TransmitMaps,
 };
 
 /// A monitor's maps, and its programs as soon as they are loaded.
@@ -60,6 +65,7 @@ pub struct Kernel {
     hop_table: Arc<HopTable>,
     transmit: TransmitMaps,
     lease: Array<MapData, u64>,
+    ack_lease: Option<AckLease>,
     local: LocalAddresses,
     /// Tells this monitor's TC filters from those of another monitor on the same machine.
     filter_handle: u16,
@@ -100,11 +106,14 @@ impl Kernel {
             hop_table: HopTable::new(load::map(&ebpf, "HOPS")?, sizes.hops),
             transmit: TransmitMaps::open(&ebpf, cpus)?,
             lease: maps::open(&ebpf, "LEASE")?,
+            ack_lease: Some(AckLease::open(&ebpf)?),
             local: LocalAddresses::open(&ebpf)?,
             filter_handle: filter::HANDLE_OF_CHECKS,
             counters: Arc::new(Counters {
                 fates: maps::open(&ebpf, "FATES")?,
                 beats: maps::open(&ebpf, "BEATS")?,
+                acks: maps::open(&ebpf, "ACKS")?,
+                taken_acks: AtomicU64::new(0),
                 pages: Arc::new(Pages::open(&ebpf, table.clone(), sizes.targets)?),
             }),
             table,
@@ -172,6 +181,11 @@ impl Kernel {
         self.hop_map.take()
     }
 
+    /// Takes the lease for acks, which only the prober that hears the beats may renew.
+    pub fn take_ack_lease(&mut self) -> Option<AckLease> {
+        self.ack_lease.take()
+    }
+
     /// Returns the next hops, which any thread can read.
     pub fn hops(&self) -> Arc<HopTable> {
         self.hop_table.clone()
@@ -206,6 +220,8 @@ fn cpus() -> Result<u32, LoadError> {
 pub struct Counters {
     fates: PerCpuArray<MapData, u64>,
     beats: PerCpuArray<MapData, u64>,
+    acks: PerCpuArray<MapData, u64>,
+    taken_acks: AtomicU64,
     pages: Arc<Pages>,
 }
 
@@ -226,6 +242,11 @@ impl Source for Counters {
             rtt: self.pages.histograms(),
             ..self.fates()
         }
+    }
+
+    fn take_acks(&self) -> u64 {
+        let [acks] = maps::counts(&self.acks);
+        acks.saturating_sub(self.taken_acks.fetch_max(acks, Relaxed))
     }
 
     fn forget_group(&self, group: u32) {

@@ -1,6 +1,7 @@
 //! Runs the eBPF programs under the real verifier, over handmade frames. Loading them needs root, so
 //! `cargo test` ignores these tests, and `cargo xtask test` runs them.
 
+mod acks;
 mod beats;
 mod drafts;
 pub(super) mod frames;

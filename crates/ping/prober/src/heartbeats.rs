@@ -8,6 +8,7 @@ mod doubt;
 mod heard;
 mod hosts;
 mod judge;
+mod kernel;
 mod session;
 mod sources;
 mod summary;
@@ -74,7 +75,7 @@ pub(super) struct Heartbeats {
     sweep: Sweep,
     /// The interfaces by which beats have arrived at the sockets.
     interfaces: Vec<InterfaceIndex>,
-    /// Services whose session was just opened, or that just reported a failure, here or to another monitor.
+    /// Services with a new session, source, key, failure or announcement, to be judged at once.
     opened: Vec<ServiceIndex>,
     /// The targets with services.
     hosts: ServiceHosts,

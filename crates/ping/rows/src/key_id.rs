@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
-use probe_common::siphash::{Key, siphash24_bytes};
+use probe_common::siphash::Key;
 use zerocopy::FromZeros;
 
 /// The fingerprint of a key. It is never 0.
@@ -12,7 +12,12 @@ pub struct KeyId(u32);
 impl KeyId {
     /// Returns the fingerprint of this key.
     pub fn of(key: &Key) -> Self {
-        Self(siphash24_bytes(key, &[]) as u32 | 1)
+        Self(key.fingerprint())
+    }
+
+    /// Returns it as [`Key::fingerprint`] does.
+    pub const fn get(self) -> u32 {
+        self.0
     }
 }
 

@@ -45,6 +45,11 @@ pub trait Source: Send + Sync {
     /// Returns the counts since the start.
     fn received(&self) -> Received;
 
+    /// Returns the acks since the last call that the monitor's metrics have not counted.
+    fn take_acks(&self) -> u64 {
+        0
+    }
+
     /// Resets the round-trip times of a group, because its number is reused.
     fn forget_group(&self, group: u32);
 }

@@ -41,10 +41,13 @@ impl Heartbeats {
         let number = match self.attribute(beat, arrival, rows, sessions) {
             Some(Attribution::Service(number)) => Some(number),
             Some(Attribution::Nobody(fate)) => {
-                return (fate, self.answer(beat.message(), fate, None));
+                return (fate, self.answer(beat, fate, None));
             }
             None => self.find(beat, source, arrival.at, rows, sessions),
         };
+        if number.is_none() {
+            self.withdraw_alias(beat, source);
+        }
         if let Some(service) = number
             && self.get(service).is_some_and(|known| !known.admits(source))
             && !sessions.relays.contain(source)
@@ -85,7 +88,7 @@ impl Heartbeats {
             }
         }
         let row = number.map(|number| sessions.row(rows, number));
-        let mut answer = self.answer(beat.message(), fate, number.zip(row));
+        let mut answer = self.answer(beat, fate, number.zip(row));
         if let Some(number) = number.filter(|_| is_query) {
             answer = answer.map(|own| state_query::with_state(own, sessions.state(number)));
         }
@@ -95,10 +98,11 @@ impl Heartbeats {
     /// Returns the answer to a beat, if its sender asked for one.
     fn answer(
         &mut self,
-        beat: &Message,
+        verified: &Beat,
         fate: BeatFate,
         service: Option<(ServiceIndex, &Row)>,
     ) -> Option<Message> {
+        let beat = verified.message();
         if !beat.wants_ack() {
             return None;
         }
@@ -106,16 +110,12 @@ impl Heartbeats {
             return fate.is_recorded().then(|| beat.ack());
         }
         let adopts = self.unknown.are_adopted();
-        let known =
-            service.and_then(|(number, row)| Some((self.get_mut(number)?, row.newest_beat(), row)));
+        let known = service.and_then(|(number, row)| Some((self.get_mut(number)?, row)));
         match (fate, known) {
-            (fate, Some((known, newest, _))) if fate.is_recorded() => {
-                let limits = known.policy.limits(newest.session);
-                let [interval, session] = [limits.interval, limits.timeout]
-                    .map(|time| u32::try_from(time / 1_000_000).unwrap_or(0));
-                Some(beat.ack_expecting(interval, session))
+            (fate, Some((known, row))) if fate.is_recorded() => {
+                Some(verified.ack(known.ack_permit(row)))
             }
-            (BeatFate::Stale, Some((known, _, row))) => Some(Message {
+            (BeatFate::Stale, Some((known, row))) => Some(Message {
                 time: sender_nanos(known.senders(row).latest(beat.boot)),
                 ..beat.refusal(fate)
             }),
@@ -165,12 +165,14 @@ impl Heartbeats {
         if fate.is_recorded()
             && let Some(known) = self.get_mut(number)
         {
-            known.arrival = Some(arrival);
+            let last = known.arrival.replace(arrival);
+            let mut has_changed = last.is_none_or(|last| last.source.ip() != arrival.source.ip());
             if known.name == beat.identity() {
                 sessions.set_named(number, true);
             }
             let is_newest = row.newest_beat().seq == message.seq;
             if fate == BeatFate::Ok && is_newest {
+                has_changed |= sessions.key(number).get() != arrival.key;
                 sessions.key(number).set(arrival.key);
             }
             let restarts = message.announces_restart() && fate == BeatFate::Ok;
@@ -181,7 +183,7 @@ impl Heartbeats {
             if message.reports_failure() && is_newest {
                 Arc::make_mut(&mut known.memory).failed = message.seq;
             }
-            let is_news = (restarts || message.reports_failure()) && is_newest;
+            let is_news = has_changed || (restarts || message.reports_failure()) && is_newest;
             if is_news && self.opened.last() != Some(&number) {
                 self.opened.push(number);
             }

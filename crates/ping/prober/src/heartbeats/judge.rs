@@ -117,8 +117,8 @@ impl Heartbeats {
             after = before;
         }
         self.watch(service, row, before, limits, &observed.sessions, now);
+        self.restrict_kernel(context, service);
         if is_new {
-            self.restrict_kernel(context, service);
             set_health(context, target, row.health(), row.boot());
         }
         let is_healthy = after == State::Up && carried.is_none() && !is_hidden;
@@ -184,19 +184,6 @@ impl Heartbeats {
         })
     }
 
-    /// Sets which beats of a service the kernel may count. It leaves the others to the sockets.
-    pub(super) fn restrict_kernel(&self, context: &Context, service: ServiceIndex) {
-        let sessions = &context.observed.sessions;
-        // Only the sockets note the key of a beat, and a sender may change it within a session.
-        let source = if sessions.uses_previous_key(service) {
-            Some(ServiceSession::NO_SOURCE)
-        } else {
-            self.get(service).and_then(ServiceSession::required_source)
-        };
-        context.observed.table.clocks()[sessions.row_index(service).get()]
-            .set_beat_source(source.map(Into::into));
-    }
-
     /// Returns the interface on which a service's beats arrive. That is the interface of its host's pongs, or else that of a beat that
     /// arrived at a socket. Before the first beat it could be any interface that other beats arrive on, so one that is down is
     /// preferred.
@@ -209,6 +196,10 @@ impl Heartbeats {
         let host = context.row(known.target);
         let (outgoing, ingress) = (context.interface(host), host.ingress());
         let interface = match known.arrival {
+            // eBPF acknowledges a beat only on the link that leads to its host.
+            Some(arrival) if known.wants_acks && arrival.at < last_beat && outgoing.is_known() => {
+                outgoing
+            }
             Some(arrival) if !outgoing.is_known() || !ingress.is_known() => arrival.interface,
             None if !ingress.is_known() => {
                 let others = self.interfaces.iter().copied();
@@ -276,8 +267,9 @@ fn silence(
     now: Moment,
 ) -> (Silence, Option<CarriedSilence>) {
     let host = context.row(known.target);
-    // XDP receives later beats, except those that ask for acks.
-    let needs_socket = known.arrival.is_none_or(|arrival| arrival.at >= last_beat);
+    // eBPF receives later beats, but may leave any that asks for an ack to the socket.
+    let needs_socket =
+        known.wants_acks || known.arrival.is_none_or(|arrival| arrival.at >= last_beat);
     let is_ipv6 = match known.arrival {
         Some(arrival) => arrival.source.is_ipv6(),
         None => host.address().is_some_and(|(ip, _)| ip.v4().is_none()),

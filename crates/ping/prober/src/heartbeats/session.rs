@@ -15,6 +15,7 @@ use heartprobe_verdicts::{
 };
 use probe_common::{
     beat::BeatFate,
+    host::AckPermit,
     index::TargetIndex,
     row::{
         Row, WINDOW,
@@ -92,7 +93,7 @@ pub(super) struct DuplicateSender {
 
 impl ServiceSession {
     /// No host has the broadcast address.
-    pub(crate) const NO_SOURCE: IpAddr = IpAddr::V4(Ipv4Addr::BROADCAST);
+    const NO_SOURCE: IpAddr = IpAddr::V4(Ipv4Addr::BROADCAST);
 
     pub(super) fn new(service: &Service, now: Moment) -> Self {
         Self {
@@ -196,6 +197,17 @@ impl ServiceSession {
     /// Returns whether no beat can count, because the name of the host is not resolved.
     pub(crate) fn lacks_address(&self) -> bool {
         self.beats_from == BeatsFrom::Target && self.address.is_none()
+    }
+
+    /// Returns what the acks of the newest beat in `row` say.
+    pub(super) fn ack_permit(&self, row: &Row) -> AckPermit {
+        let limits = self.policy.limits(row.newest_beat().session);
+        let millis = |time: u64| u32::try_from(time / 1_000_000).unwrap_or(0);
+        AckPermit {
+            host: self.target,
+            interval: millis(limits.interval),
+            timeout: millis(limits.timeout),
+        }
     }
 
     /// Sets the policy at `now`. The sender asks for a session timeout of `asked` ms.

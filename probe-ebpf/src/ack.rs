@@ -1,0 +1,115 @@
+//! Acknowledges the routine beats of open sessions, in place of the daemon's socket.
+//!
+//! An ack proves that the monitor works, so it needs a lease from the prober. It is a raw frame,
+//! and takes the next hop of its host's pings. The daemon fills in next hops only at high rates,
+//! and only where raw frames are safe. Every other beat passes to the socket unchanged.
+
+use aya_ebpf::{bindings::BPF_F_MARK_MANGLED_0, programs::TcContext};
+use probe_common::{
+    beat::{Beat, BeatFate},
+    checksum::{UDP_CHECKSUM, UDP_HEADER},
+    maps::Hop,
+    ping::{ETHERNET_HEADER, VLAN},
+    siphash::Key,
+    wire::Packet,
+};
+
+use crate::{
+    frame::{Datagram, Foreign, Frame},
+    maps::{self, HOPS},
+    reflect,
+};
+
+/// The bits of an IEEE 802.1Q tag that name the VLAN.
+const VLAN_ID: u16 = 0xfff;
+
+/// Records a beat, and rewrites its frame into the ack. `tc` is the context at TC ingress.
+#[inline(always)]
+pub fn acknowledge(
+    (frame, tc): (&Frame, Option<&TcContext>),
+    datagram: &Datagram,
+    (beat, key): (&Beat, &Key),
+    (row, _, check): maps::Entry,
+) -> Result<(), Foreign> {
+    let (permit, now) = (check.ack_permit().ok_or(Foreign)?, maps::now());
+    if !maps::may_ack(now) || !beat.is_routine(row, permit, now) {
+        return Err(Foreign);
+    }
+    let (host, ..) = maps::row(permit.host.0).ok_or(Foreign)?;
+    let (address, _) = host.address().ok_or(Foreign)?;
+    let hop = HOPS.get(host.hop().0).ok_or(Foreign)?;
+    if address != datagram.source.0
+        || datagram.has_options
+        || !is_link_of(hop, datagram, vlan(frame, datagram, tc)?)
+        || beat.apply(row, now) != Ok(BeatFate::Ok)
+    {
+        return Err(Foreign);
+    }
+    let ack = beat.ack(permit).encode(key);
+    if let Some(tc) = tc {
+        return write_at_tc(tc, frame, datagram, hop, &ack);
+    }
+    reflect::turn(datagram, ack.sum());
+    write(datagram, hop, &ack);
+    Ok(())
+}
+
+/// Returns whether a frame arrived by the link that leads to `hop`. It compares MAC addresses,
+/// because XDP sees the ifindex of a bond's member.
+#[inline(always)]
+fn is_link_of(hop: &Hop, datagram: &Datagram, vlan: u16) -> bool {
+    let [a, b, c, d, e, f] = hop.macs[1];
+    hop.interface.is_known()
+        && (hop.vlan ^ vlan) & VLAN_ID == 0
+        && datagram.ethernet.read::<0, 2>() == [a, b]
+        && datagram.ethernet.read::<2, 4>() == [c, d, e, f]
+}
+
+/// Returns the VLAN tag with which the frame would leave again; 0: none.
+#[inline(always)]
+fn vlan(frame: &Frame, datagram: &Datagram, tc: Option<&TcContext>) -> Result<u16, Foreign> {
+    const TAGGED: usize = ETHERNET_HEADER + 4;
+    let header = frame.offset(datagram.ip);
+    match tc {
+        // The kernel has moved the tag out of the frame.
+        Some(tc) if header == ETHERNET_HEADER => {
+            // SAFETY: the kernel passes a valid `__sk_buff`.
+            let skb = unsafe { &*tc.skb.skb };
+            Ok((skb.vlan_present * skb.vlan_tci) as u16)
+        }
+        None if header == ETHERNET_HEADER => Ok(0),
+        None if header == TAGGED => {
+            let head = frame.head::<TAGGED>()?;
+            let is_plain = head.u16::<12>() == VLAN[0];
+            is_plain.then_some(head.u16::<14>()).ok_or(Foreign)
+        }
+        _ => Err(Foreign),
+    }
+}
+
+#[inline(always)]
+fn write(datagram: &Datagram, hop: &Hop, ack: &Packet) {
+    datagram.ethernet.write_words::<0, _, _>(hop.addresses());
+    datagram.udp.write_words::<UDP_HEADER, _, _>(ack.0);
+}
+
+/// Leaves the checksum to a helper, because the NIC still completes that of a `CHECKSUM_PARTIAL`
+/// packet, as from another virtual machine.
+#[inline(always)]
+fn write_at_tc(
+    tc: &TcContext,
+    frame: &Frame,
+    datagram: &Datagram,
+    hop: &Hop,
+    ack: &Packet,
+) -> Result<(), Foreign> {
+    let before = datagram.packet()?.sum().partial();
+    let difference = ack.sum().without(before.into()).partial();
+    reflect::turn_addresses(datagram);
+    datagram.udp.swap::<0, 2, 2>();
+    write(datagram, hop, ack);
+    let field = frame.offset(datagram.udp) + UDP_CHECKSUM;
+    // It cannot fail: the offset is even and within the frame.
+    let _ = tc.l4_csum_replace(field, 0, difference.into(), BPF_F_MARK_MANGLED_0.into());
+    Ok(())
+}
