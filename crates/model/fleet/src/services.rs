@@ -48,12 +48,36 @@ pub struct ExpectedService {
 pub struct Service {
     /// Its target.
     pub target: TargetIndex,
-    /// The value of the `service` label.
-    pub name: Arc<str>,
     /// The identities of its host and of the service, as in its beats.
     pub identity: [u64; 2],
-    /// How often it has to beat.
-    pub policy: SessionPolicy,
+    /// Its name and policy, which it shares with the same service on other targets.
+    pub expected: Arc<ExpectedService>,
+}
+
+impl Service {
+    /// Creates a service that shares nothing with others.
+    pub fn new(
+        target: TargetIndex,
+        name: Arc<str>,
+        identity: [u64; 2],
+        policy: SessionPolicy,
+    ) -> Self {
+        let expected = Arc::new(ExpectedService { name, policy });
+        Self {
+            target,
+            identity,
+            expected,
+        }
+    }
+}
+
+impl std::ops::Deref for Service {
+    type Target = ExpectedService;
+
+    #[inline]
+    fn deref(&self) -> &ExpectedService {
+        &self.expected
+    }
 }
 
 /// A service that is not configured, and whose beats have a valid tag.
@@ -136,18 +160,20 @@ impl Fleet {
     /// `old`. Numbers that only `old` uses stay free until the next time.
     pub(super) fn place_services(&mut self, old: &Self, adopted: &[Adopted]) {
         let mut services = Vec::new();
+        let share = |own: &ExpectedService| (identity(&own.name), Arc::new(own.clone()));
+        let of_class = |class: &Class| class.services.iter().map(share).collect();
+        let by_class: Vec<Vec<_>> = self.classes.iter().map(of_class).collect();
         let has_any = self.classes.iter().any(|class| !class.services.is_empty());
         for (target, at) in self.iter().take_while(|_| has_any) {
-            let class = self.class_of(at);
-            if class.services.is_empty() {
+            let expected = &by_class[at.class.get()];
+            if expected.is_empty() {
                 continue;
             }
             let host = identity(&at.host());
-            services.extend(class.services.iter().map(|expected| Service {
+            services.extend(expected.iter().map(|(name, expected)| Service {
                 target,
-                name: expected.name.clone(),
-                identity: [host, identity(&expected.name)],
-                policy: expected.policy,
+                identity: [host, *name],
+                expected: expected.clone(),
             }));
         }
         self.drop_duplicates(&mut services);
@@ -238,12 +264,7 @@ impl Fleet {
                 || format!("{:016x}", one.identity[1]).into(),
                 |&name| name.clone(),
             );
-            services.push(Service {
-                target,
-                name,
-                identity: one.identity,
-                policy: AS_ASKED,
-            });
+            services.push(Service::new(target, name, one.identity, AS_ASKED));
         }
     }
 }

@@ -317,6 +317,8 @@ impl Senders {
             _ => time,
         };
         self.boots.truncate(BOOTS - 1);
+        // Most services have one boot, and a vector would grow to four.
+        self.boots.reserve_exact(1);
         self.boots.insert(0, (boot, latest));
     }
 

@@ -60,16 +60,16 @@ fn target(name: Option<&str>, address: Option<&str>, class: u16) -> Target {
 }
 
 fn service(target: u32, name: &str, identity: [u64; 2]) -> Service {
-    Service {
-        target: TargetIndex(target),
-        name: name.into(),
+    Service::new(
+        TargetIndex(target),
+        name.into(),
         identity,
-        policy: SessionPolicy {
+        SessionPolicy {
             timeout: 0,
             interval: 0,
             critical_after: 2,
         },
-    }
+    )
 }
 
 /// Records a pong of the last ping.

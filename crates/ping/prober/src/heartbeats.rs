@@ -9,6 +9,7 @@ mod heard;
 mod hosts;
 mod judge;
 mod kernel;
+mod rare;
 mod session;
 mod sources;
 mod summary;
@@ -23,7 +24,7 @@ use std::{
     sync::Arc,
 };
 
-use heartprobe_fleet::{Fleet, Part, Service, SharedAddresses, UnknownServices};
+use heartprobe_fleet::{Fleet, Part, Service, SharedAddresses, UnknownServices, mix};
 use heartprobe_rows::sessions::Sessions;
 use heartprobe_time::Moment;
 use heartprobe_verdicts::{
@@ -32,6 +33,7 @@ use heartprobe_verdicts::{
     verdict::{PingState, State},
 };
 use probe_common::{
+    address::Address,
     index::{ClassIndex, InterfaceIndex, RowIndex, ServiceIndex, TargetIndex},
     row::Row,
 };
@@ -64,8 +66,8 @@ pub(super) struct Heartbeats {
     known: Vec<Option<ServiceSession>>,
     /// By configured identity. Sorted, so that a host is found by the first half.
     names: BTreeMap<[u64; 2], ServiceIndex>,
-    /// Address of each host and identity of each of its services: for hosts that use another name.
-    addresses: BTreeSet<(IpAddr, u64, ServiceIndex)>,
+    /// By [`address_key`], for hosts that use another name.
+    addresses: BTreeSet<(u32, ServiceIndex)>,
     /// Services by the identity that such hosts use now.
     aliases: HashMap<[u64; 2], ServiceIndex>,
     sources: SourceIndex,
@@ -207,16 +209,15 @@ impl Heartbeats {
         if !stays {
             self.forget(number, row, sessions);
         }
-        let Some((service, host, class)) = service else {
+        let Some((service, address, class)) = service else {
             return;
         };
         if !stays {
             self.add(number, service, now, rows, sessions);
         }
         row.set_class(class);
-        let address = host.map(|ip| (ip, service.identity[1]));
         if let Some(known) = self.get_mut(number) {
-            known.set_policy(service.policy, row.newest_beat().session, now);
+            known.set_policy(service, row.newest_beat().session, now);
             if known.address != address {
                 self.set_address(number, address, rows, sessions);
             }
@@ -242,12 +243,9 @@ impl Heartbeats {
             None => row.assign_service(service.identity),
         }
         // Carry over only the saved silence. This run counts its own silence from now.
-        known.carried = (
-            sessions
-                .silence(rows, number, Moment(0))
-                .unwrap_or_default(),
-            Moment(row.newest_beat().at),
-        );
+        if let Some(silence) = sessions.silence(rows, number, Moment(0)) {
+            known.rare.edit().carried = (silence, Moment(row.newest_beat().at));
+        }
         self.known[number.get()] = Some(known);
         self.hosts.add(service.target, number);
         if let Some(&other) = self.aliases.get(&service.identity) {
@@ -271,8 +269,9 @@ impl Heartbeats {
         if self.names.get(&known.name) == Some(&number) {
             self.names.remove(&known.name);
         }
-        if let Some((ip, service)) = known.address {
-            self.addresses.remove(&(ip, service, number));
+        if let Some(ip) = known.address {
+            self.addresses
+                .remove(&(address_key(ip, known.name[1]), number));
         }
         self.hosts.remove(known.target, number);
         sessions.clear(number);
@@ -283,7 +282,7 @@ impl Heartbeats {
     fn set_address(
         &mut self,
         number: ServiceIndex,
-        address: Option<(IpAddr, u64)>,
+        address: Option<IpAddr>,
         rows: &[Row],
         sessions: &Sessions,
     ) {
@@ -291,29 +290,33 @@ impl Heartbeats {
         let Some(known) = self.get_mut(number) else {
             return;
         };
-        if let Some((ip, service)) = std::mem::replace(&mut known.address, address) {
+        let [_, service] = known.name;
+        if let Some(ip) = std::mem::replace(&mut known.address, address) {
             if address.is_some() && sessions.is_named(number) {
                 // The name may belong to another host now. Closing the session brings the next beat
                 // to the sockets, where its name is compared again.
                 sessions.set_named(number, false);
                 sessions.row(rows, number).close_session();
             }
-            self.addresses.remove(&(ip, service, number));
+            self.addresses.remove(&(address_key(ip, service), number));
         }
-        if let Some((ip, service)) = address {
+        if let Some(ip) = address {
             for other in self.at(ip, service).collect::<Vec<_>>() {
                 self.drop_alias(other, rows, sessions);
             }
-            self.addresses.insert((ip, service, number));
+            self.addresses.insert((address_key(ip, service), number));
         }
     }
 
     /// Returns the services with this identity on hosts at this address.
     fn at(&self, ip: IpAddr, service: u64) -> impl Iterator<Item = ServiceIndex> + '_ {
-        let numbers = self
-            .addresses
-            .range((ip, service, ServiceIndex(0))..=(ip, service, ServiceIndex(u32::MAX)));
-        numbers.map(|&(.., number)| number)
+        let key = address_key(ip, service);
+        let alike = self.addresses.range((key, ServiceIndex(0))..);
+        let alike = alike.map_while(move |&(found, number)| (found == key).then_some(number));
+        alike.filter(move |&number| {
+            self.get(number)
+                .is_some_and(|known| (known.address, known.name[1]) == (Some(ip), service))
+        })
     }
 
     /// Binds a service to another identity: its host was found by its address, and uses this name.
@@ -386,9 +389,7 @@ impl Heartbeats {
         known.settle(newest, now);
         known.follow_sender_time(row);
         sessions.set_lost(service, known.lost(row));
-        if let Some(duplicate) = known
-            .duplicate
-            .take_if(|duplicate| now.since(duplicate.last) >= limits.timeout)
+        if let Some(duplicate) = known.rare.take_ended_duplicate(limits.timeout, now)
             && duplicate.reported
         {
             let source = duplicate.source;
@@ -425,6 +426,12 @@ impl Heartbeats {
         self.get(number)
             .is_some_and(|known| known.has_failed(row.newest_beat()))
     }
+}
+
+/// Returns a hash of a host's address and a service's identity. It takes a seventh of their memory.
+fn address_key(ip: IpAddr, service: u64) -> u32 {
+    let Address([high, low]) = ip.into();
+    mix(mix(high ^ service) ^ low) as u32
 }
 
 #[cfg(test)]

@@ -54,15 +54,17 @@ impl Pool {
             name: Name::Given(host.to_string().into()),
             ..Target::default()
         };
-        let service = |host| Service {
-            target: TargetIndex(host),
-            name: "app".into(),
-            identity: [host.into(), 1],
-            policy: SessionPolicy {
-                timeout: 0,
-                interval: 0,
-                critical_after: 2,
-            },
+        let service = |host| {
+            Service::new(
+                TargetIndex(host),
+                "app".into(),
+                [host.into(), 1],
+                SessionPolicy {
+                    timeout: 0,
+                    interval: 0,
+                    critical_after: 2,
+                },
+            )
         };
         let mut actor = Actor::new(&rule.into(), Vec::new());
         actor.runner.leads = true;

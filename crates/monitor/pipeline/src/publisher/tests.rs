@@ -590,15 +590,17 @@ fn service_on_a_live_host_is_dead_during_a_mass_failure() {
     let names = (0..20).map(|host| Some(format!("host-{host}")));
     let mut fleet = Arc::unwrap_or_clone(fleet(names));
     fleet.classes[0].mass_failure = MassFailureMode::Hold;
-    let service = |host| Service {
-        target: TargetIndex(host),
-        name: "db".into(),
-        identity: [host.into(), 1],
-        policy: SessionPolicy {
-            timeout: 0,
-            interval: 0,
-            critical_after: 2,
-        },
+    let service = |host| {
+        Service::new(
+            TargetIndex(host),
+            "db".into(),
+            [host.into(), 1],
+            SessionPolicy {
+                timeout: 0,
+                interval: 0,
+                critical_after: 2,
+            },
+        )
     };
     fleet.services = vec![Some(service(0)), Some(service(1))];
     publisher.publish(vec![Report::Fleet(fleet.into())]);

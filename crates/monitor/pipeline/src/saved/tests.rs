@@ -57,16 +57,16 @@ fn fleet(names: &[&str]) -> Fleet {
         })
     };
     let service = |(number, name): (u32, &&str)| {
-        Some(Service {
-            target: TargetIndex(number),
-            name: (**name).into(),
-            identity: [number.into(), 7],
-            policy: SessionPolicy {
+        Some(Service::new(
+            TargetIndex(number),
+            (**name).into(),
+            [number.into(), 7],
+            SessionPolicy {
                 timeout: 0,
                 interval: 0,
                 critical_after: 2,
             },
-        })
+        ))
     };
     Fleet {
         groups: vec![group("a"), group("b")],

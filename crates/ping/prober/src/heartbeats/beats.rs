@@ -165,8 +165,9 @@ impl Heartbeats {
         if fate.is_recorded()
             && let Some(known) = self.get_mut(number)
         {
-            let last = known.arrival.replace(arrival);
-            let mut has_changed = last.is_none_or(|last| last.source.ip() != arrival.source.ip());
+            let last = known.arrival.replace(arrival.into());
+            let mut has_changed =
+                last.is_none_or(|last| last.source != arrival.source.ip().to_canonical());
             if known.name == beat.identity() {
                 sessions.set_named(number, true);
             }
@@ -309,7 +310,7 @@ impl Heartbeats {
         if (is_back || is_second) && row.session() != 0 && known.is_running(newest, arrival.at) {
             let senders = known.senders(row);
             senders.remember(message.boot, sender_time(message.time));
-            let timeout = known.policy.limits(newest.session).timeout;
+            let timeout = known.policy_limits(newest.session).timeout;
             if let Some(sources) = known.record_duplicate(source, timeout, arrival.at) {
                 let service = number;
                 self.warnings.add(

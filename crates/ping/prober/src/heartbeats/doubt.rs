@@ -89,15 +89,13 @@ impl Heartbeats {
                 booted: boot_time(message.boot, message.time, at),
             };
             if sender.may_belong_to(known, row, rows, sessions.state(number)) {
-                let expiry = at + known.policy.limits(message.session).timeout;
-                if known.stray_until <= at {
-                    known.first_stray_expiry = expiry;
+                let expiry = at + known.policy_limits(message.session).timeout;
+                let rare = known.rare.edit();
+                if rare.stray_until <= at {
+                    rare.first_stray_expiry = expiry;
                 }
-                known.stray_epoch = message.epoch;
-                known.stray_until = known
-                    .stray_until
-                    .max(expiry)
-                    .max(restart.until(message.seq));
+                rare.stray_epoch = message.epoch;
+                rare.stray_until = rare.stray_until.max(expiry).max(restart.until(message.seq));
             }
         }
     }
@@ -138,7 +136,7 @@ impl Heartbeats {
             let (newest, boot) = (other_row.newest_beat(), other_row.boot());
             let (at, timeout) = (
                 Moment(newest.at),
-                other.policy.limits(newest.session).timeout,
+                other.policy_limits(newest.session).timeout,
             );
             let is_restarting = now < other.memory.restart.until(newest.seq);
             let is_beating = is_restarting || now < at + timeout;
@@ -157,8 +155,8 @@ impl Heartbeats {
                 && sender.may_belong_to(known, row, rows, sessions.state(number))
         };
         // Strays that arrived beside the service's own beats have another sender.
-        let has_strays =
-            now < known.stray_until && (is_unheard || Moment(last.at) <= known.first_stray_expiry);
+        let has_strays = now < known.rare.stray_until
+            && (is_unheard || Moment(last.at) <= known.rare.first_stray_expiry);
         let namesakes = self.sources.namesakes(known.name);
         has_strays
             || namesakes

@@ -2,6 +2,7 @@
 
 use heartprobe_time::Moment;
 use probe_common::index::{ServiceIndex, TargetIndex};
+use smallvec::SmallVec;
 
 /// All targets with services.
 #[derive(Default)]
@@ -17,7 +18,7 @@ const NONE: u32 = u32::MAX;
 /// A target with services.
 #[derive(Default)]
 pub(super) struct HostServices {
-    pub(super) services: Vec<ServiceIndex>,
+    pub(super) services: SmallVec<[ServiceIndex; 2]>,
     /// When the last answered ping was sent.
     pub(super) answered: Moment,
     /// When the first of the last missed pings was sent.
@@ -44,7 +45,7 @@ impl ServiceHosts {
             return;
         };
         let host = &mut self.list[place];
-        host.services.retain(|&known| known != service);
+        host.services.retain(|&mut known| known != service);
         if host.services.is_empty() {
             *host = HostServices::default();
             self.free.push(place as u32);
@@ -83,7 +84,7 @@ mod tests {
         hosts.add(c, services[2]);
         hosts.get_mut(a).unwrap().answered = Moment(9);
         hosts.remove(a, services[0]);
-        assert_eq!(hosts.get(a).unwrap().services, services[1..2]);
+        assert_eq!(hosts.get(a).unwrap().services[..], services[1..2]);
         hosts.remove(a, services[1]);
         assert!(hosts.get(a).is_none() && hosts.get(b).is_none());
         hosts.add(d, services[3]);

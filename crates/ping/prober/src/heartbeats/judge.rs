@@ -175,10 +175,10 @@ impl Heartbeats {
         now: Moment,
     ) -> Option<RegularBeats> {
         let known = self.get(service)?;
-        let limits = known.policy.limits(newest.session);
+        let limits = known.policy_limits(newest.session);
         RegularBeats::new(known.target, row, newest, limits, now).filter(|_| {
             known.claim().is_none()
-                && known.duplicate.is_none()
+                && known.rare.duplicate.is_none()
                 && known.memory.restart.until(newest.seq) == Moment(0)
                 && known.missing(row, 0) == known.lost(row)
         })
@@ -297,7 +297,7 @@ fn silence(
     let hidden = hidden.since(last.max(known.stricter_since));
     // A beat may have waited in a socket while its service was configured.
     let age = (last_beat != Moment(0)).then(|| now.since(last));
-    let (carried, after) = known.carried;
+    let (carried, after) = known.rare.carried;
     let carried = if after == last_beat {
         carried
     } else {

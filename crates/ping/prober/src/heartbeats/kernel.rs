@@ -22,8 +22,8 @@ impl Heartbeats {
         // The beats of namesakes and of renamed hosts are attributed one by one.
         let is_renamed = sessions.is_named(service) && row.identity() != known.name;
         let is_certain = known.claim().is_none() && !is_renamed;
-        let source = known.arrival.map(|last| last.source.ip().to_canonical());
-        let is_from_host = source.is_some() && source == known.address.map(|(ip, _)| ip);
+        let source = known.arrival.map(|last| last.source);
+        let is_from_host = source.is_some() && source == known.address;
         let may_ack = known.wants_acks && is_certain && is_from_host;
         check.set_ack_permit(may_ack.then(|| known.ack_permit(row)));
     }

@@ -6,17 +6,17 @@ use std::{
     time::Duration,
 };
 
-use heartprobe_fleet::{BeatSources, BeatsFrom, Claim, Service};
+use heartprobe_fleet::{BeatsFrom, Claim, ExpectedService, Service};
 use heartprobe_rows::engine::Arrival;
 use heartprobe_time::{Moment, nanos};
 use heartprobe_verdicts::{
-    session::{CarriedSilence, SETTLED, Senders, SessionMemory, SessionPolicy, SilenceLimits},
+    session::{SETTLED, Senders, SessionMemory, SilenceLimits},
     verdict::State,
 };
 use probe_common::{
     beat::BeatFate,
     host::AckPermit,
-    index::TargetIndex,
+    index::{InterfaceIndex, TargetIndex},
     row::{
         Row, WINDOW,
         session::{NewestBeat, is_later, sender_time},
@@ -24,15 +24,16 @@ use probe_common::{
     wire::Message,
 };
 
+use super::rare::{DuplicateSender, Rare};
+
 /// How far the remembered time of a sender may lag behind its newest beat.
 const MAX_SENDER_LAG: Duration = Duration::from_hours(24);
 
 /// One service.
 pub(crate) struct ServiceSession {
     pub(crate) target: TargetIndex,
-    pub(crate) policy: SessionPolicy,
+    expected: Arc<ExpectedService>,
     pub(crate) beats_from: BeatsFrom,
-    pub(super) sources: BeatSources,
     /// Since when it is configured.
     pub(crate) begun: Moment,
     /// When a reload last made its policy stricter.
@@ -41,14 +42,12 @@ pub(crate) struct ServiceSession {
     pub(crate) hidden: Moment,
     /// Whether it was still hidden at its last check.
     pub(super) is_hidden: bool,
-    /// The silence of earlier runs, and the time of the beat that it followed.
-    pub(crate) carried: (CarriedSilence, Moment),
     /// When the last beat arrived that was looked at.
     pub(crate) checked: Moment,
     /// How the last beat arrived that came to a socket.
-    pub(crate) arrival: Option<Arrival>,
+    pub(super) arrival: Option<LastArrival>,
     pub(super) name: [u64; 2],
-    pub(super) address: Option<(IpAddr, u64)>,
+    pub(super) address: Option<IpAddr>,
     /// When to check it next; 0: never.
     pub(super) next_check: Moment,
     /// Shared with other threads, see [`Sessions::remember`](heartprobe_rows::sessions::Sessions::remember).
@@ -59,14 +58,7 @@ pub(crate) struct ServiceSession {
     pub(crate) wants_acks: bool,
     /// When the current sender began to beat; 0 if that sender has returned after being replaced.
     pub(super) since: Moment,
-    /// Until when a beat that may have been its own excuses its silence.
-    pub(super) stray_until: Moment,
-    /// When the first of an unbroken series of such beats expired.
-    pub(super) first_stray_expiry: Moment,
-    /// The sender of the last such beat.
-    pub(super) stray_epoch: u32,
-    /// A second sender, if there is one.
-    pub(super) duplicate: Option<Box<DuplicateSender>>,
+    pub(super) rare: Rare,
     /// The first beat of the current sender that counts.
     pub(super) first_seq: u32,
     /// Missing beats up to this number count as lost.
@@ -81,14 +73,22 @@ pub(crate) struct ServiceSession {
     pub(super) lost_before: u32,
 }
 
-/// A second sender with the identity of a service. Its beats are refused.
-pub(super) struct DuplicateSender {
+/// How a beat arrived at a socket.
+#[derive(Clone, Copy)]
+pub(super) struct LastArrival {
     pub(super) source: IpAddr,
-    /// When its first and its last beat arrived.
-    pub(super) since: Moment,
-    pub(super) last: Moment,
-    /// Whether the log has reported it.
-    pub(super) reported: bool,
+    pub(super) interface: InterfaceIndex,
+    pub(super) at: Moment,
+}
+
+impl From<Arrival> for LastArrival {
+    fn from(arrival: Arrival) -> Self {
+        Self {
+            source: arrival.source.ip().to_canonical(),
+            interface: arrival.interface,
+            at: arrival.at,
+        }
+    }
 }
 
 impl ServiceSession {
@@ -98,14 +98,12 @@ impl ServiceSession {
     pub(super) fn new(service: &Service, now: Moment) -> Self {
         Self {
             target: service.target,
-            policy: service.policy,
+            expected: service.expected.clone(),
             beats_from: BeatsFrom::default(),
-            sources: BeatSources::default(),
             begun: now,
             stricter_since: now,
             hidden: Moment(0),
             is_hidden: false,
-            carried: Default::default(),
             checked: Moment(0),
             arrival: None,
             name: service.identity,
@@ -115,10 +113,7 @@ impl ServiceSession {
             is_from_peer: false,
             wants_acks: false,
             since: now,
-            stray_until: Moment(0),
-            first_stray_expiry: Moment(0),
-            stray_epoch: 0,
-            duplicate: None,
+            rare: Rare::default(),
             first_seq: 0,
             settled: 0,
             newest: (0, Moment(0)),
@@ -156,14 +151,15 @@ impl ServiceSession {
 
     /// Returns the only source whose beats are certainly the service's own; `None`: any.
     pub(crate) fn required_source(&self) -> Option<IpAddr> {
-        let is_bound = self.beats_from == BeatsFrom::Target || self.sources.namesake.is_some();
-        is_bound.then(|| self.address.map_or(Self::NO_SOURCE, |(ip, _)| ip))
+        let is_bound = self.beats_from == BeatsFrom::Target || self.rare.sources.namesake.is_some();
+        is_bound.then(|| self.address.unwrap_or(Self::NO_SOURCE))
     }
 
     /// Returns whether the service's host has this address.
     pub(super) fn has_address(&self, source: IpAddr) -> bool {
-        self.address.is_some_and(|(ip, _)| ip == source)
+        self.address == Some(source)
             || self
+                .rare
                 .sources
                 .addresses
                 .as_ref()
@@ -173,12 +169,12 @@ impl ServiceSession {
     /// Returns whether the last beat at a socket came from an address of the service's host.
     pub(super) fn sends_from_own_address(&self) -> bool {
         self.arrival
-            .is_some_and(|last| self.has_address(last.source.ip().to_canonical()))
+            .is_some_and(|last| self.has_address(last.source))
     }
 
     /// Returns the service's claim, if its host has a namesake.
     pub(crate) fn claim(&self) -> Option<Claim> {
-        self.sources.namesake.map(|(claim, _)| claim)
+        self.rare.sources.namesake.map(|(claim, _)| claim)
     }
 
     /// Returns whether a namesake of its host has the same service.
@@ -188,7 +184,7 @@ impl ServiceSession {
 
     /// Returns the identity by which monitors tell each other of its beats.
     pub(super) fn cluster_identity(&self) -> [u64; 2] {
-        match self.sources.namesake {
+        match self.rare.sources.namesake {
             Some((_, key)) if self.is_contested() => [key, self.name[1]],
             _ => self.name,
         }
@@ -201,7 +197,7 @@ impl ServiceSession {
 
     /// Returns what the acks of the newest beat in `row` say.
     pub(super) fn ack_permit(&self, row: &Row) -> AckPermit {
-        let limits = self.policy.limits(row.newest_beat().session);
+        let limits = self.policy_limits(row.newest_beat().session);
         let millis = |time: u64| u32::try_from(time / 1_000_000).unwrap_or(0);
         AckPermit {
             host: self.target,
@@ -210,19 +206,24 @@ impl ServiceSession {
         }
     }
 
+    /// Returns the limits for a sender that asks for a session timeout of `asked` ms.
+    pub(super) fn policy_limits(&self, asked: u32) -> SilenceLimits {
+        self.expected.policy.limits(asked)
+    }
+
     /// Sets the policy at `now`. The sender asks for a session timeout of `asked` ms.
-    pub(super) fn set_policy(&mut self, policy: SessionPolicy, asked: u32, now: Moment) {
-        let (before, after) = (self.policy.limits(asked), policy.limits(asked));
+    pub(super) fn set_policy(&mut self, service: &Service, asked: u32, now: Moment) {
+        let (before, after) = (self.policy_limits(asked), service.policy.limits(asked));
         if after.timeout < before.timeout || after.overdue < before.overdue {
             self.stricter_since = now;
         }
-        self.policy = policy;
+        self.expected = service.expected.clone();
     }
 
     /// Returns the limits of silence after `newest`. Silence that was announced, or that an earlier policy allowed, is not held
     /// against the service.
     pub(crate) fn limits(&self, newest: NewestBeat, state: State) -> SilenceLimits {
-        let mut limits = self.policy.limits(newest.session);
+        let mut limits = self.policy_limits(newest.session);
         let last = Moment(newest.at).max(self.begun);
         let allowed = self.stricter_since.since(last);
         limits.timeout += allowed;
@@ -264,7 +265,7 @@ impl ServiceSession {
 
     /// Returns the longest time between two beats of a regular sender, ns.
     fn max_gap(&self, newest: NewestBeat) -> u64 {
-        self.policy.limits(newest.session).interval * 5 / 4
+        self.policy_limits(newest.session).interval * 5 / 4
     }
 
     /// Records a beat of a duplicate sender from this source at `now`. Returns the sources of both senders once they have overlapped
@@ -275,7 +276,7 @@ impl ServiceSession {
         timeout: u64,
         now: Moment,
     ) -> Option<[IpAddr; 2]> {
-        let duplicate = self.duplicate.get_or_insert_with(|| {
+        let duplicate = self.rare.edit().duplicate.get_or_insert_with(|| {
             Box::new(DuplicateSender {
                 source,
                 since: now,
@@ -285,7 +286,7 @@ impl ServiceSession {
         });
         (duplicate.source, duplicate.last) = (source, now);
         duplicate.reported |= now.since(duplicate.since) >= timeout;
-        let current = self.arrival?.source.ip().to_canonical();
+        let current = self.arrival?.source;
         duplicate.reported.then_some([current, source])
     }
 
@@ -333,8 +334,8 @@ impl ServiceSession {
             senders: std::mem::take(&mut memory.senders),
             ..SessionMemory::default()
         };
-        if self.stray_epoch == first.epoch {
-            self.stray_until = Moment(0);
+        if self.rare.stray_epoch == first.epoch {
+            self.rare.edit().stray_until = Moment(0);
         }
         self.wants_acks = first.wants_ack();
         self.first_seq = first.seq;

@@ -39,7 +39,7 @@ pub(crate) struct SourceIndex {
 
 impl SourceIndex {
     fn insert(&mut self, number: ServiceIndex, known: &ServiceSession) {
-        for &ip in known.sources.addresses.as_deref().unwrap_or_default() {
+        for &ip in known.rare.sources.addresses.as_deref().unwrap_or_default() {
             self.addresses.insert((ip, known.name[1], number));
         }
         if let Some(claim) = known.claim() {
@@ -50,7 +50,7 @@ impl SourceIndex {
     }
 
     pub(super) fn remove(&mut self, number: ServiceIndex, known: &ServiceSession) {
-        for &ip in known.sources.addresses.as_deref().unwrap_or_default() {
+        for &ip in known.rare.sources.addresses.as_deref().unwrap_or_default() {
             self.addresses.remove(&(ip, known.name[1], number));
         }
         if let Some(claim) = known.claim() {
@@ -105,7 +105,9 @@ impl Heartbeats {
             }
         }
         self.sources.remove(number, known);
-        known.sources = sources;
+        if known.rare.sources != sources {
+            known.rare.edit().sources = sources;
+        }
         self.sources.insert(number, known);
     }
 
@@ -155,7 +157,7 @@ impl Heartbeats {
         // An identity is adopted only once, so the service of this namesake stays unwatched.
         let is_unadopted = self.unknown.are_adopted();
         if guess.is_some() || is_unlisted || is_unadopted {
-            let timeout = known.policy.limits(beat.message().session).timeout;
+            let timeout = known.policy_limits(beat.message().session).timeout;
             sessions.set_ambiguous(guess.unwrap_or(first), arrival.at + 2 * timeout);
         }
         if continued.is_none() {

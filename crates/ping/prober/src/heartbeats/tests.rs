@@ -106,16 +106,16 @@ impl BeatWorld {
 }
 
 fn service(target: u32, identity: [u64; 2]) -> Service {
-    Service {
-        target: TargetIndex(target),
-        name: "x".into(),
+    Service::new(
+        TargetIndex(target),
+        "x".into(),
         identity,
-        policy: SessionPolicy {
+        SessionPolicy {
             timeout: 0,
             interval: 0,
             critical_after: 2,
         },
-    }
+    )
 }
 
 /// Returns a beat of a sender of boot 7, number `seq`, sent at that second.
@@ -537,7 +537,7 @@ fn removed_service_is_unknown_and_its_number_starts_anew() {
     );
     assert_eq!(world.sessions.restarts(FIRST), 0);
     let host = world.services.hosts.get(TargetIndex(0)).unwrap();
-    assert_eq!(host.services, [OTHER]);
+    assert_eq!(host.services[..], [OTHER]);
     world.set(0, Some(&service(1, [11, 3])));
     assert_eq!(world.row(0).received(), 0);
     assert_eq!(world.receive(beat([11, 3], 3, 1, 4), 9), BeatFate::Ok);

@@ -64,16 +64,16 @@ impl Clustered {
         let mut publisher = Publisher::new(live, metrics);
         publisher.cluster = Some(Box::new(cluster));
         let mut fleet = Arc::unwrap_or_clone(fleet([Some("web-1".into())].into_iter()));
-        fleet.services = vec![Some(Service {
-            target: HOST,
-            name: "backup".into(),
-            identity: [1, 1],
-            policy: SessionPolicy {
+        fleet.services = vec![Some(Service::new(
+            HOST,
+            "backup".into(),
+            [1, 1],
+            SessionPolicy {
                 timeout: 0,
                 interval: 0,
                 critical_after: 2,
             },
-        })];
+        ))];
         let fleet = Arc::new(fleet);
         publisher.publish(vec![Report::Fleet(fleet.clone())]);
         Self {

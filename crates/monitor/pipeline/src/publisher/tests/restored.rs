@@ -43,16 +43,16 @@ fn restored_zombie_yields_while_it_is_cut_off_and_up_only_with_its_service() {
             .set(service, restored(State::Dead));
         let publisher = &mut Publisher::new(live.into(), Arc::default());
         let mut fleet = Arc::unwrap_or_clone(fleet([Some("db-1".into())].into_iter()));
-        fleet.services = vec![Some(Service {
+        fleet.services = vec![Some(Service::new(
             target,
-            name: "shipper".into(),
-            identity: [0, 1],
-            policy: SessionPolicy {
+            "shipper".into(),
+            [0, 1],
+            SessionPolicy {
                 timeout: 0,
                 interval: 0,
                 critical_after: 2,
             },
-        })];
+        ))];
         publisher.publish(vec![Report::Fleet(fleet.into())]);
 
         assert_eq!(hear(publisher, None, opinion, cause), during_grace);

@@ -81,8 +81,9 @@ fn next_boot_and_next_run_of_a_job_count_at_once() {
     // The service beats once a day, from any machine.
     let mut world = BeatWorld::new();
     let mut daily = service(0, NAMES[0]);
-    daily.policy.timeout = 26 * 3_600 * SECOND;
-    daily.policy.interval = 24 * 3_600 * SECOND;
+    let policy = &mut Arc::make_mut(&mut daily.expected).policy;
+    policy.timeout = 26 * 3_600 * SECOND;
+    policy.interval = 24 * 3_600 * SECOND;
     world.set(0, Some(&daily));
     for (day, boot) in (1..).zip([3, 4, 3, 5]) {
         let second = day * 86_400;

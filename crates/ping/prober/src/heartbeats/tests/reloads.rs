@@ -248,8 +248,8 @@ impl ReloadWorld {
                 self.name_service(service_of(row))
             ));
         }
-        for &(ip, service, number) in &services.addresses {
-            note(format!("{ip} {service:x}: {}", self.name_service(number)));
+        for &(key, number) in &services.addresses {
+            note(format!("address {key:x}: {}", self.name_service(number)));
         }
         lines
     }

@@ -47,7 +47,8 @@ fn short_stop_of_the_monitor_hides_only_a_beat_that_was_due() {
     let mut before = BeatWorld::new();
     before.receive(beat(NAMES[0], 9, 1, 1), 9);
     let mut daily = service(0, NAMES[0]);
-    (daily.policy.timeout, daily.policy.interval) = (26 * HOUR, 24 * HOUR);
+    let policy = &mut Arc::make_mut(&mut daily.expected).policy;
+    (policy.timeout, policy.interval) = (26 * HOUR, 24 * HOUR);
     let hidden_until = |restarted: Moment, long_outage| {
         let mut after = BeatWorld::empty();
         let saved = before.sessions.save(&before.rows, FIRST).unwrap();
