@@ -180,13 +180,22 @@ impl Fleet {
         self.add_adopted(&mut services, adopted);
 
         let key = |service: &Service| (service.target, service.identity[1]);
-        let numbers: HashMap<_, _> = old.services().map(|(n, known)| (key(known), n)).collect();
         self.services.clear();
         self.services.resize_with(old.services.len(), || None);
-        let mut fresh = Vec::new();
+        let (mut fresh, mut next) = (Vec::new(), ServiceIndex(0));
         for service in services {
-            match numbers.get(&key(&service)) {
-                Some(&index) => self.services[index.get()] = Some(service),
+            // Most services follow each other as before.
+            let is_same = |known: &Service| key(known) == key(&service);
+            let guess = old.service(next).is_some_and(is_same).then_some(next);
+            let search = || {
+                old.services_of(service.target)
+                    .find(|(_, own)| is_same(own))
+            };
+            match guess.or_else(|| Some(search()?.0)) {
+                Some(index) => {
+                    self.services[index.get()] = Some(service);
+                    next = ServiceIndex(index.0 + 1);
+                }
                 None => fresh.push(service),
             }
         }
@@ -208,16 +217,18 @@ impl Fleet {
         {
             return;
         }
-        let (mut firsts, mut repeated) = (HashMap::new(), HashMap::new());
-        for service in services.iter() {
-            let first = *firsts.entry(service.identity).or_insert(service.target);
-            if first != service.target {
-                let targets = repeated
-                    .entry(service.identity)
-                    .or_insert_with(|| vec![first]);
-                targets.push(service.target);
-            }
-        }
+        // Sorting takes less time and memory than a map of all identities.
+        let mut all: Vec<_> = services
+            .iter()
+            .map(|own| (own.identity, own.target))
+            .collect();
+        all.sort_unstable();
+        all.dedup();
+        let runs = all.chunk_by(|one, next| one.0 == next.0);
+        let mut repeated: HashMap<_, Vec<_>> = runs
+            .filter(|run| run.len() > 1)
+            .map(|run| (run[0].0, run.iter().map(|&(_, target)| target).collect()))
+            .collect();
         for targets in repeated.values_mut() {
             *targets = self.distinct_hosts(targets);
             targets.sort_unstable();
