@@ -423,8 +423,8 @@ impl Recorder {
         let targets = targets
             .filter(|reading| is_unwell(reading.verdict.state()))
             .map(|reading| event(Subject::Target(fleet.id_of(reading.target)), reading));
-        let services = fleet
-            .services()
+        let services = overview
+            .services_other_than_up()
             .filter(|&(number, _)| is_unwell(overview.service_verdict(number).state()));
         let services = services.filter_map(|(number, service)| {
             let reading = overview.service(number)?;

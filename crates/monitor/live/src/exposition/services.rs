@@ -4,6 +4,7 @@ use std::io;
 
 use heartprobe_fleet::Detail;
 use heartprobe_verdicts::verdict::State;
+use probe_common::index::ServiceIndex;
 
 use super::{SampleValue, further_labels, text::Text, up_to_target};
 use crate::{readings::ServiceReading, snapshot::Snapshot};
@@ -62,13 +63,12 @@ const PER_SERVICE: [PerService; 6] = [
 pub(super) fn write(text: &mut Text<'_>, snapshot: &Snapshot<'_>) -> io::Result<()> {
     let groups = &snapshot.fleet.groups;
     let after: Vec<_> = groups.iter().map(further_labels).collect();
+    let shown = shown(snapshot);
     for family in &PER_SERVICE {
         text.family(family.name, family.kind, family.help);
         let before = up_to_target(family.name, groups);
-        for reading in snapshot
-            .services()
-            .filter(|reading| is_shown(snapshot, reading))
-        {
+        let read = |&index| ServiceReading::new(snapshot, index, snapshot.fleet.service(index)?);
+        for reading in shown.iter().filter_map(read) {
             let Some(value) = (family.value)(&reading) else {
                 continue;
             };
@@ -86,11 +86,16 @@ pub(super) fn write(text: &mut Text<'_>, snapshot: &Snapshot<'_>) -> io::Result<
     Ok(())
 }
 
-/// Returns whether a service has its own series, by the same rule as targets.
-fn is_shown(snapshot: &Snapshot<'_>, reading: &ServiceReading<'_>) -> bool {
-    match snapshot.fleet.detail {
-        Detail::All => true,
-        Detail::Exceptions => !matches!(reading.verdict.state(), State::Up | State::Pending),
-        Detail::Groups => false,
+/// Returns the services that have their own series, by the same rule as targets.
+fn shown(snapshot: &Snapshot<'_>) -> Vec<ServiceIndex> {
+    let (fleet, verdicts) = (&snapshot.fleet, &snapshot.live.published.service_verdicts);
+    match fleet.detail {
+        Detail::All => fleet.services().map(|(index, _)| index).collect(),
+        Detail::Exceptions => {
+            let mut services = verdicts.services_other_than_up(fleet.services.len());
+            services.retain(|&index| verdicts.get(index).state() != State::Pending);
+            services
+        }
+        Detail::Groups => Vec::new(),
     }
 }

@@ -70,7 +70,7 @@ impl ChangeFinder {
 
 /// Returns the hosts with a service that is neither up nor pending. They can be `up` themselves.
 pub fn with_ailing_services(overview: &Overview<'_>) -> impl Iterator<Item = TargetIndex> {
-    let ailing = overview.fleet.services().filter(|&(number, _)| {
+    let ailing = overview.services_other_than_up().filter(|&(number, _)| {
         matches!(
             overview.service_verdict(number).state(),
             State::Dead | State::Critical | State::Unknown

@@ -467,7 +467,7 @@ fn write(
         records.write(&group)?;
     }
     let rows = live.observed.table.rows();
-    let mut name = String::new();
+    let (mut name, now) = (String::new(), clock::monotonic());
     for (index, target) in fleet.iter() {
         let class = fleet.class_of(target);
         name.clear();
@@ -489,11 +489,7 @@ fn write(
             if let Some(session) = live.observed.sessions.save(rows, service) {
                 records.write(&Record::Service(&known.name, session))?;
             }
-            if let Some(silence) = live
-                .observed
-                .sessions
-                .silence(rows, service, clock::monotonic())
-            {
+            if let Some(silence) = live.observed.sessions.silence(rows, service, now) {
                 records.write(&Record::Silence(&known.name, silence.0))?;
             }
         }

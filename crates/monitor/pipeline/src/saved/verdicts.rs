@@ -153,10 +153,14 @@ impl SavedVerdicts {
             .published
             .verdicts
             .other_than_up(fleet.targets.len());
-        let down = fleet
-            .services()
-            .filter(|&(service, _)| is_down(snapshot.service_verdict(service)));
-        let hosts: Vec<_> = down.map(|(_, service)| service.target).collect();
+        let verdicts = &snapshot.live.published.service_verdicts;
+        let down = verdicts
+            .services_other_than_up(fleet.services.len())
+            .into_iter();
+        let down = down.filter(|&service| is_down(verdicts.get(service)));
+        let hosts: Vec<_> = down
+            .filter_map(|service| Some(fleet.service(service)?.target))
+            .collect();
         union(&[&not_up, &hosts])
             .into_iter()
             .filter_map(move |index| {
