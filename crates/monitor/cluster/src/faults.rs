@@ -61,6 +61,8 @@ impl FaultSource {
     const fn allowance(self) -> Duration {
         match self {
             Self::Lists => Duration::from_mins(10),
+            // Finding it and opening its incident take the rest of the minute.
+            Self::Overload => Duration::from_secs(45),
             _ => UNWATCHED_AFTER,
         }
     }

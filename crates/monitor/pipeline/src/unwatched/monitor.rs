@@ -158,7 +158,7 @@ fn emptied_lists(
 
 fn overload(metrics: &MonitorMetrics) -> Option<String> {
     let what = if metrics.fitness.has(Unfit::ReceiveOverflow) {
-        "a full buffer drops replies"
+        "a full buffer drops replies or heartbeats"
     } else if metrics.fitness.has(Unfit::BehindSchedule) {
         "pings are behind schedule"
     } else {
