@@ -43,7 +43,10 @@ const CORE: [&str; 5] = [
 ];
 
 /// Their simulations, which take minutes without optimization.
-const SIMULATIONS: [&str; 1] = ["heartprobe_prober tests::"];
+const SIMULATIONS: [&str; 2] = [
+    "heartprobe_prober tests::",
+    "decisions_equal_those_of_a_full_search",
+];
 
 /// For the last lines of the run.
 const LEFT_OUT: &str = "the simulations, the unit tests outside the path from a ping to a \
