@@ -13,9 +13,12 @@ use crate::process::{self, TEST_LIBRARIES, cargo};
 /// The simulation of whole monitors.
 const WORLD: &str = "tests::promises_hold_in_random_worlds";
 
+/// It prints the timeline of every seed, so its output is shown only if it fails.
+const CONTRACT: &str = "tests::contract::contract_holds_in_arbitrary_histories";
+
 /// The simulations of single parts.
 const PARTS: [&str; 14] = [
-    "tests::contract::contract_holds_in_arbitrary_histories",
+    CONTRACT,
     "pager_tests::messy_weeks_at_full_size",
     "tests::faults::faults_are_named_at_full_size",
     "tests::faults::quiet_network_at_full_size",
@@ -157,9 +160,16 @@ pub fn run(root: &Path, options: &SimulateOptions) -> Result<()> {
             "there is no test {test}: correct its name in xtask/src/simulate.rs"
         );
     }
-    let mut command = tests(root, names);
+    if names.contains(&CONTRACT) {
+        run_tests(&mut tests(root, &[CONTRACT]), options)?;
+    }
+    // The others print their figures.
+    let mut others = tests(root, names);
+    run_tests(others.args(["--nocapture", "--skip", CONTRACT]), options)
+}
+
+fn run_tests(command: &mut Command, options: &SimulateOptions) -> Result<()> {
     command
-        .arg("--nocapture")
         .env("HEARTPROBE_SEEDS", options.seeds.to_string())
         .env("HEARTPROBE_FIRST_SEED", options.first_seed.to_string())
         .env("HEARTPROBE_HOST_HOURS", options.hours.to_string())
@@ -168,8 +178,8 @@ pub fn run(root: &Path, options: &SimulateOptions) -> Result<()> {
         .env("HEARTPROBE_MESH_DAYS", options.mesh_days.to_string())
         .env("HEARTPROBE_WEEKS", options.weeks.to_string())
         .env("PROPTEST_CASES", options.histories.to_string());
-    options.world.pass_to(&mut command)?;
-    process::run(&mut command)
+    options.world.pass_to(command)?;
+    process::run(command)
 }
 
 /// Returns `cargo test` for the simulations. The test profile optimizes what they spend time in.
