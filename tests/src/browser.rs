@@ -150,11 +150,6 @@ impl<'net> Browser<'net> {
         });
     }
 
-    /// Draws what the window shows into a PNG file.
-    pub fn draw(&self, file: &Path) {
-        self.save_picture("/screenshot", file);
-    }
-
     /// Draws the page from its top to the end of an element, even if the window is shorter.
     pub fn draw_down_to(&self, selector: &str, file: &Path) {
         let clip = self.run(&format!(
@@ -169,10 +164,7 @@ impl<'net> Browser<'net> {
 
     /// Draws only the element that this CSS selector finds.
     pub fn draw_element(&self, selector: &str, file: &Path) {
-        self.save_picture(&self.element(selector, "screenshot"), file);
-    }
-
-    fn save_picture(&self, path: &str, file: &Path) {
+        let path = self.element(selector, "screenshot");
         let picture = self.ask("GET", &format!("{}{path}", self.session), &json!({}));
         write_picture(&picture.expect("a picture"), file);
     }

@@ -44,8 +44,8 @@ use crate::{
 pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 pub use self::{
-    exceptions::MOST_EXCEPTIONS, parts::ScrapePart, services::SERIES_PER_SERVICE,
-    target_families::SERIES_PER_TARGET, targets::SERIES_PER_HISTOGRAM,
+    parts::ScrapePart, services::SERIES_PER_SERVICE, target_families::SERIES_PER_TARGET,
+    targets::SERIES_PER_HISTOGRAM,
 };
 
 /// Series of a group: targets, services and changes by state, missed pings, and a histogram with its sum, count and last bucket.

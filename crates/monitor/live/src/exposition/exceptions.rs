@@ -16,9 +16,6 @@ use crate::snapshot::Snapshot;
 /// scrape, and page late.
 pub(super) const MOST_COMPLETE: usize = 5_000;
 
-/// With `detail: exceptions`, monitors of version 0.3.0 give at most this many targets any series.
-pub const MOST_EXCEPTIONS: usize = 50_000;
-
 /// Writes the families for these targets, which are in ascending order. Returns how many of the
 /// targets lack some families.
 pub(super) fn write(
