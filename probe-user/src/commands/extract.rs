@@ -16,6 +16,23 @@ const FILES: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/deploy.rs"));
 /// The files of `docs/`, as path and content.
 const MANUAL: &[(&str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/docs.rs"));
 
+/// Files outside `docs/` that readers of the manual need. They are written into its folder.
+const APPENDICES: [(&str, &[u8]); 4] = [
+    ("CHANGELOG.md", include_bytes!("../../../CHANGELOG.md")),
+    ("SECURITY.md", include_bytes!("../../../SECURITY.md")),
+    (
+        "examples/beat.py",
+        include_bytes!("../../../examples/beat.py"),
+    ),
+    (
+        "examples/beat.sh",
+        include_bytes!("../../../examples/beat.sh"),
+    ),
+];
+
+/// Paths that the manual links to, and that are of use only with the sources.
+const SOURCES: [&str; 3] = ["../CONTRIBUTING.md", "../Containerfile", "../probe-common/"];
+
 /// Where the shipped units expect the program.
 const PROGRAM: &str = "/usr/bin/heartprobe";
 
@@ -52,7 +69,7 @@ impl ExtractArgs {
     /// Runs the command.
     pub fn run(self) -> anyhow::Result<ExitCode> {
         self.write()?;
-        let count = FILES.len() + MANUAL.len();
+        let count = FILES.len() + MANUAL.len() + APPENDICES.len();
         let (folder, program) = (self.folder.display(), &self.program);
         stdout::print(format_args!(
             "wrote {count} files to {folder}:\n  \
@@ -72,6 +89,7 @@ impl ExtractArgs {
         let docs = self.folder.join("docs");
         let manual = MANUAL
             .iter()
+            .chain(&APPENDICES)
             .map(|(name, content)| (docs.join(name), relink(content)));
         let files: Vec<_> = deploy.chain(manual).collect();
         if !self.force {
@@ -123,11 +141,28 @@ impl ExtractArgs {
     }
 }
 
-/// Adapts a document's links to `deploy/`, which is the parent folder of the extracted manual.
+/// Adapts a document's links to the extracted manual, whose parent folder is `deploy/`.
 fn relink(content: &[u8]) -> Vec<u8> {
-    match str::from_utf8(content) {
-        Ok(text) => text.replace("../deploy", "..").into_bytes(),
-        Err(_) => content.to_vec(),
+    let Ok(text) = str::from_utf8(content) else {
+        return content.to_vec();
+    };
+    let mut text = text.replace("../deploy", "..").replace("](docs/", "](");
+    for (name, _) in APPENDICES {
+        text = text.replace(&format!("../{name}"), name);
+    }
+    let text: String = text.split_inclusive(')').map(unlink_source).collect();
+    text.into_bytes()
+}
+
+/// If the text ends with a link to one of [`SOURCES`], replaces that link with plain words.
+fn unlink_source(text: &str) -> Cow<'_, str> {
+    if let Some((start, target)) = text.rsplit_once("](")
+        && SOURCES.iter().any(|source| target.contains(source))
+        && let Some((before, label)) = start.rsplit_once('[')
+    {
+        format!("{before}{label} (in the sources)").into()
+    } else {
+        text.into()
     }
 }
 
@@ -185,8 +220,11 @@ mod tests {
     fn links_of_the_extracted_manual_lead_to_extracted_files() {
         let folder = tempfile::tempdir().unwrap();
         extract(folder.path(), PROGRAM, false).unwrap();
-        for name in ["guides/prometheus.md", "operating.md", "api.md"] {
+        for (name, _) in MANUAL.iter().chain(&APPENDICES) {
             let document = folder.path().join("docs").join(name);
+            if document.extension().is_none_or(|kind| kind != "md") {
+                continue;
+            }
             let text = fs::read_to_string(&document).unwrap();
             for rest in text.split("](").skip(1) {
                 let link = rest.split([')', '#']).next().unwrap();
