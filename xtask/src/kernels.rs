@@ -141,7 +141,7 @@ pub fn run(root: &Path, options: &KernelOptions) -> Result<()> {
         let cards = Cards::find(root)?;
         let try_cards = |kernel: &DebianKernel| try_cards(root, kernel, &programs, &cards);
         let printed = on_each(root, &options.series, Flavour::Full, try_cards)?;
-        table.add("Network cards", "interface", &printed);
+        table.add("NICs", "interface", &printed);
     }
     println!("\n{table}");
     if options.write {

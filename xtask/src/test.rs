@@ -43,7 +43,7 @@ pub struct TestOptions {
     /// Run all parts, or with --only, run those at full size
     #[arg(long)]
     full: bool,
-    /// Test only the main job, with the programs that `cargo run -- demo` has built
+    /// Test only pings, verdicts and alerts, with the programs that `cargo run -- demo` has built
     #[arg(long, conflicts_with_all = ["names", "only", "full"])]
     quick: bool,
     /// With --quick, reuse the build of `cargo xtask test` instead

@@ -90,7 +90,7 @@ enum Output {
 }
 
 impl MonitorArgs {
-    /// Returns what asks this monitor.
+    /// Builds the API client.
     ///
     /// # Errors
     /// If the file for the client has errors.

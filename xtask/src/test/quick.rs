@@ -1,4 +1,4 @@
-//! `cargo xtask test --quick`: the main job, tested with the programs that the demo has built.
+//! `cargo xtask test --quick`: tests pings, verdicts and alerts with the demo's build.
 //!
 //! The whole suite optimizes more crates, and turns on their feature `testing`. Either would
 //! compile the product a second time.

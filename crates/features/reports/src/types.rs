@@ -152,7 +152,7 @@ pub struct AvailabilityReport {
     /// For how long this monitor has no record of it, s.
     #[serde(default)]
     pub unobserved_seconds: f64,
-    /// Which part of its time has a record, of 1.
+    /// The fraction of the period that was recorded, from 0 to 1.
     #[serde(default)]
     pub observed: Option<f64>,
     /// Which part of the downtime that the objective allows is left, of 1; negative if it is exceeded.

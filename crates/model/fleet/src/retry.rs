@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn none_are_planned_if_switched_off_or_needless() {
+    fn no_retries_when_disabled_or_unneeded() {
         let mut class = Class {
             retries: false,
             ..Class::default()

@@ -447,7 +447,7 @@ fn client_that_fills_the_server_loses_its_own_connections() {
 }
 
 #[test]
-fn page_of_another_site_changes_nothing() {
+fn cross_origin_reload_is_refused() {
     let mut server = Server::start(sample());
     server.access.send_replace(Arc::new(WebAccess {
         allows_changes: true,

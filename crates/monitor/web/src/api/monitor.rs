@@ -11,8 +11,8 @@ use serde::Serialize;
 use super::answer;
 use crate::{ExternalLink, WebState};
 
-/// The shares of pings whose lag is told.
-const LAG_SHARES: [f64; 2] = [0.5, 0.99];
+/// Lag quantiles to report.
+const LAG_QUANTILES: [f64; 2] = [0.5, 0.99];
 
 /// The monitor that answers.
 #[derive(Debug, Serialize)]
@@ -129,9 +129,9 @@ async fn get_monitor(State(shared): State<Arc<WebState>>) -> Response {
     let cluster = shared.web.cluster.as_ref().map(|reader| reader.report());
     let metrics = &exporter.metrics;
     let engines = metrics.engines();
-    let lag = LAG_SHARES.into_iter().filter_map(|share| {
-        let lag = metrics.pings.lag_quantile(share)?;
-        Some((share.to_string(), lag))
+    let lag = LAG_QUANTILES.into_iter().filter_map(|quantile| {
+        let lag = metrics.pings.lag_quantile(quantile)?;
+        Some((quantile.to_string(), lag))
     });
     let sources = metrics.files.all().into_iter().map(|(id, result)| {
         let (skipped_entries, skipped_reasons) = metrics.files.skipped(&id);

@@ -1,4 +1,4 @@
-//! Lists all that starts a command, so that nobody learns it from a failover at night.
+//! Lists each command's triggers, so that nobody learns them from a failover at night.
 
 use std::fmt;
 
