@@ -8,13 +8,8 @@ theme:
 extra_css: [site.css]
 hooks: [xtask/mkdocs_hooks.py]
 
-# A broken link, or a document that is missing below, fails the build.
+# A broken link, or a document that is missing below, fails the build. See also the hooks.
 strict: true
-validation:
-  omitted_files: warn
-  absolute_links: warn
-  unrecognized_links: warn
-  anchors: warn
 
 nav:
   - README.md

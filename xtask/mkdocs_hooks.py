@@ -21,6 +21,11 @@ def slugify(heading: str, separator: str) -> str:
 
 def on_config(config: MkDocsConfig) -> None:
     config.mdx_configs.setdefault("toc", {})["slugify"] = slugify
+    # MkDocs 1.4, as in Debian 12, would refuse these settings in mkdocs.yml.
+    if "validation" in config:
+        config["validation"]["nav"]["omitted_files"] = logging.WARNING
+        for check in ("absolute_links", "unrecognized_links", "anchors"):
+            config["validation"]["links"][check] = logging.WARNING
 
 
 def on_page_markdown(markdown: str, page: Page, config: MkDocsConfig, files: Files) -> str:
