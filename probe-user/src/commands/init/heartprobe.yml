@@ -19,7 +19,8 @@ defaults:
   critical_after: 2       # missed in a row
   dead_after: 3           # missed in a row
   # Not a default: a single host has this long to come back before it pages, as after a reboot.
-  # Half of a rack, site or group pages at once. Verdicts and actions never wait. See docs/routine.md.
+  # Half of a rack, site or group pages at once. This key delays neither verdicts nor actions on verdicts.
+  # See docs/routine.md.
   incident_after: 5m
   # The same for a few hosts that fail together.
   shared_incident_after: 5m
