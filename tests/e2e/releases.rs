@@ -8,3 +8,4 @@ mod storage_0_3_0;
 mod storage_0_4_0;
 mod storage_0_5_0;
 mod storage_0_6_0;
+mod storage_0_7_0;
