@@ -1,5 +1,6 @@
 //! What runs on hosts: agents, heartbeats of services, jobs and the mesh.
 
+mod acks;
 mod agent;
 mod agent_monitor;
 pub mod agent_program;

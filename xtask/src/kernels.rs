@@ -38,7 +38,7 @@ pub const MODULES: [&str; 8] = [
 
 /// What runs on each kernel, as title and command; first what the page tells. An emulated machine is some ten times slower than a
 /// real one, so these are few, and none of them asks for an answer within milliseconds.
-const STEPS: [(&str, &str); 5] = [
+const STEPS: [(&str, &str); 6] = [
     ("check-kernel", "heartprobe check-kernel"),
     (
         "programs, frame by frame",
@@ -49,6 +49,10 @@ const STEPS: [(&str, &str); 5] = [
         "/tests/e2e --include-ignored --test-threads 1 kernels::",
     ),
     ("stamps", "/tests/e2e --test-threads 1 stamped_pings"),
+    (
+        "acks",
+        "/tests/e2e --include-ignored --test-threads 1 hosts::acks::",
+    ),
     // Its exit code also tells of pings that were lost, for which such a machine is slow enough.
     (
         "simulate",

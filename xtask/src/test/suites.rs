@@ -31,7 +31,8 @@ const SEEDS: [(&str, &str); 6] = [
 const WORLD_SEEDS: &str = "heartprobe_world tests::fixed_seeds::";
 
 /// The files of tests that hold for every engine. Their small fleets get sockets, and they run again with each engine for raw frames.
-const OF_ALL_ENGINES: [&str; 8] = [
+const OF_ALL_ENGINES: [&str; 9] = [
+    "e2e hosts::guard::",
     "e2e hosts::hearing::",
     "e2e hosts::services::",
     "e2e monitor::operations::",
