@@ -65,7 +65,7 @@ impl Heartbeats {
             known.hidden = known.hidden.max(now.saturating_sub(nanos(RECHECK)));
         }
         let known = self.get(service)?;
-        let (target, is_new) = (known.target, Moment(newest.at) > known.checked);
+        let (target, is_new) = (known.target, known.is_unchecked(newest));
         let mut limits = known.limits(newest, before);
         limits.timeout += allowance_for_loss(context, known, limits);
         let has_failed = known.has_failed(newest);

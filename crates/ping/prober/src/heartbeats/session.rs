@@ -258,6 +258,13 @@ impl ServiceSession {
         Moment(newest.at).since(self.since) >= self.max_gap(newest) && !self.is_late(newest, now)
     }
 
+    /// Returns whether neither the judge nor the sweep has applied the newest beat.
+    pub(super) fn is_unchecked(&self, newest: NewestBeat) -> bool {
+        // A new sender may have the number of the last one.
+        Moment(newest.at) > self.checked
+            && (newest.seq != self.checked_seq || newest.seq == self.first_seq)
+    }
+
     /// Returns whether the beat after the newest should have arrived by `now`.
     pub(super) fn is_late(&self, newest: NewestBeat, now: Moment) -> bool {
         now.since(Moment(newest.at)) >= self.max_gap(newest)

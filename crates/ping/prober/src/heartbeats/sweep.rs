@@ -41,7 +41,8 @@ pub(super) enum Expectation {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RegularBeats {
     host: TargetIndex,
-    seq: u32,
+    /// The newest beat that needs no judgement.
+    pub(super) seq: u32,
     /// The sequence number less the count of beats. A lost beat changes it.
     uncounted: u32,
     max_age_ms: u32,
@@ -72,13 +73,14 @@ impl RegularBeats {
         if now.since(Moment(newest.at)) >= u64::from(self.max_age_ms) * MILLISECOND {
             return false;
         }
-        if std::mem::replace(&mut self.seq, newest.seq) == newest.seq {
+        if newest.seq == self.seq {
             return true;
         }
         let class = context.class(row);
         let states = &context.observed.target_states;
         if newest.seq.wrapping_sub(row.received()) != self.uncounted
             || !states.get(self.host).is_well()
+            || !class.pinged && class.policy.overload.shows(row.health())
         {
             return false;
         }
@@ -86,7 +88,8 @@ impl RegularBeats {
             context.row(self.host).set_health(row.health(), row.boot());
             states.see_boot(self.host, row.boot());
         }
-        class.pinged || !class.policy.overload.shows(row.health())
+        self.seq = newest.seq;
+        true
     }
 }
 
@@ -94,17 +97,27 @@ impl RegularBeats {
 #[derive(Debug, Default)]
 pub(super) struct Sweep {
     expected: Vec<Expectation>,
+    /// How many services await their recovery.
+    pub(super) silent: u64,
     position: usize,
     passes: usize,
     advanced: Moment,
 }
 
 impl Sweep {
-    pub(super) fn expect(&mut self, service: ServiceIndex, expectation: Expectation) {
+    /// Sets the expectation of a service, and returns the previous one.
+    pub(super) fn expect(
+        &mut self,
+        service: ServiceIndex,
+        expectation: Expectation,
+    ) -> Expectation {
         let missing = (service.get() + 1).saturating_sub(self.expected.len());
         self.expected
             .extend(iter::repeat_n(Expectation::Nothing, missing));
-        self.expected[service.get()] = expectation;
+        let previous = std::mem::replace(&mut self.expected[service.get()], expectation);
+        let count = |of| u64::from(matches!(of, Expectation::Recovery { .. }));
+        self.silent = self.silent + count(expectation) - count(previous);
+        previous
     }
 
     /// Returns whether a service is up, and has no timer.

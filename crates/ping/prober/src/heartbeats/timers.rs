@@ -18,10 +18,12 @@ const MAX_RECHECK: Duration = Duration::from_secs(5);
 impl Heartbeats {
     /// Schedules the next check of a service for `moment`.
     pub(super) fn schedule_check(&mut self, number: ServiceIndex, moment: Moment) {
-        if let Some(known) = self.get_mut(number) {
+        if let Some(Some(known)) = self.known.get_mut(number.get()) {
             known.next_check = moment;
             self.checks.push(Reverse((moment, number)));
-            self.sweep.expect(number, Expectation::Nothing);
+            if let Expectation::Regular(beats) = self.sweep.expect(number, Expectation::Nothing) {
+                known.checked_seq = beats.seq;
+            }
         }
     }
 
@@ -34,16 +36,19 @@ impl Heartbeats {
     ) {
         match (next, self.get_mut(number), at) {
             (Expectation::Regular(_), Some(known), _) => known.next_check = Moment(0),
-            (_, _, Some(at)) => self.schedule_check(number, at),
+            (_, Some(known), Some(at)) => {
+                known.next_check = at;
+                self.checks.push(Reverse((at, number)));
+            }
             _ => {}
         }
         self.sweep.expect(number, next);
     }
 
-    /// Returns the time between two polls of a silent service, ns. Its death does not wait for a
-    /// poll, and the sweep finds its recovery.
+    /// Returns the time between two polls of a silent service, ns. Polls notice the changes of
+    /// links and parents. The end of a session has its exact timer, and the sweep finds a recovery.
     pub(super) fn recheck(&self) -> u64 {
-        (self.checks.len() as u64 * nanos(POLL_SPACING)).clamp(nanos(RECHECK), nanos(MAX_RECHECK))
+        (self.sweep.silent * nanos(POLL_SPACING)).clamp(nanos(RECHECK), nanos(MAX_RECHECK))
     }
 
     /// Advances the sweep to `now`, and makes the services due that it finds.

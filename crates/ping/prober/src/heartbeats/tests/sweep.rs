@@ -18,8 +18,12 @@ struct SweptWorld {
 
 impl SweptWorld {
     fn new() -> Self {
+        Self::with("interval: 5s")
+    }
+
+    fn with(setting: &str) -> Self {
         let stage = ReloadStage {
-            config: "groups: [{name: a, services: [web], targets: [x]}]".into(),
+            config: format!("groups: [{{name: a, {setting}, services: [web], targets: [x]}}]"),
             names: [1, 2, 3],
             beats: true,
         };
@@ -116,8 +120,7 @@ fn beat_revives_a_host_that_ignores_pings() {
 #[test]
 fn mass_failure_slows_the_polls_but_neither_recovery_nor_death() {
     let mut own = SweptWorld::new();
-    let others = std::iter::repeat_n(Reverse((Moment(u64::MAX), OTHER)), 250_000);
-    own.world.prober.heartbeats.checks.extend(others);
+    own.world.prober.heartbeats.sweep.silent = 250_000;
     assert_eq!(own.world.prober.heartbeats.recheck(), 5 * SECOND);
     assert_eq!(own.wait(101), State::Critical);
     own.beat();
@@ -125,4 +128,17 @@ fn mass_failure_slows_the_polls_but_neither_recovery_nor_death() {
         [10, 139, 1].map(|tenths| own.wait(tenths)),
         [State::Up, State::Critical, State::Dead]
     );
+}
+
+#[test]
+fn swept_beat_does_not_overwrite_newer_health_when_it_is_judged() {
+    let mut own = SweptWorld::with("pings: off");
+    own.wait(50);
+    own.beat();
+    own.wait(10);
+    // Another service has reported a reboot.
+    let observed = own.world.prober.context.observed.clone();
+    let host = &observed.table.rows()[0];
+    host.set_health(0, 8);
+    assert_eq!((own.wait(100), host.boot()), (State::Critical, 8));
 }
