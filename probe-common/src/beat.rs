@@ -63,13 +63,13 @@ impl Beat {
     }
 
     /// Returns whether eBPF may acknowledge the beat at `now`, if [`Self::apply`] accepts it. It
-    /// must ask for nothing but an ack, and be neither a query nor a repeat.
+    /// must ask for nothing but an ack, and follow the newest beat without a gap.
     #[inline(always)]
     pub fn is_routine(&self, row: &Row, permit: AckPermit, now: u64) -> bool {
         let (message, newest) = (&self.message, row.newest_beat());
         message.flags & !DETAILS_WANTED == ACK_WANTED
             && !message.announces_restart()
-            && message.seq > newest.seq
+            && message.seq as u64 == newest.seq as u64 + 1
             && !message.seq.wrapping_add(message.epoch).is_multiple_of(SOCKET_ACK_PERIOD)
             // After the timeout, the daemon may be ending the session at this moment.
             && now < newest.at + permit.timeout as u64 * 1_000_000

@@ -4,7 +4,11 @@
 //! and takes the next hop of its host's pings. The daemon fills in next hops only at high rates,
 //! and only where raw frames are safe. Every other beat passes to the socket unchanged.
 
-use aya_ebpf::{bindings::BPF_F_MARK_MANGLED_0, programs::TcContext};
+use aya_ebpf::{
+    bindings::BPF_F_MARK_MANGLED_0,
+    helpers::bpf_xdp_adjust_head,
+    programs::{TcContext, XdpContext},
+};
 use probe_common::{
     beat::{Beat, BeatFate},
     checksum::{UDP_CHECKSUM, UDP_HEADER},
@@ -23,14 +27,18 @@ use crate::{
 /// The bits of an IEEE 802.1Q tag that name the VLAN.
 const VLAN_ID: u16 = 0xfff;
 
+/// The length of an Ethernet header with one tag.
+const TAGGED: usize = ETHERNET_HEADER + 4;
+
 /// Records a beat, and rewrites its frame into the ack. `tc` is the context at TC ingress.
+/// Returns the VLAN tag that the frame still lacks; 0: none.
 #[inline(always)]
 pub fn acknowledge(
     (frame, tc): (&Frame, Option<&TcContext>),
     datagram: &Datagram,
     (beat, key): (&Beat, &Key),
     (row, _, check): maps::Entry,
-) -> Result<(), Foreign> {
+) -> Result<u16, Foreign> {
     let (permit, now) = (check.ack_permit().ok_or(Foreign)?, maps::now());
     if !maps::may_ack(now) || !beat.is_routine(row, permit, now) {
         return Err(Foreign);
@@ -38,19 +46,40 @@ pub fn acknowledge(
     let (host, ..) = maps::row(permit.host.0).ok_or(Foreign)?;
     let (address, _) = host.address().ok_or(Foreign)?;
     let hop = HOPS.get(host.hop().0).ok_or(Foreign)?;
+    let tag = vlan(frame, datagram, tc)?;
+    // Most NICs strip the tag before XDP sees the frame.
+    let stripped = if tc.is_none() && tag.is_none() {
+        hop.vlan
+    } else {
+        0
+    };
     if address != datagram.source.0
         || datagram.has_options
-        || !is_link_of(hop, datagram, vlan(frame, datagram, tc)?)
+        || !is_link_of(hop, datagram, tag.unwrap_or(stripped))
         || beat.apply(row, now) != Ok(BeatFate::Ok)
     {
         return Err(Foreign);
     }
     let ack = beat.ack(permit).encode(key);
     if let Some(tc) = tc {
-        return write_at_tc(tc, frame, datagram, hop, &ack);
+        return write_at_tc(tc, frame, datagram, hop, &ack).map(|()| 0);
     }
     reflect::turn(datagram, ack.sum());
     write(datagram, hop, &ack);
+    Ok(stripped)
+}
+
+/// Inserts a VLAN tag behind the MAC addresses.
+#[inline(always)]
+pub fn push_tag(ctx: &XdpContext, tag: u16) -> Result<(), Foreign> {
+    // SAFETY: the context is valid, and no pointer into the old frame is used afterwards.
+    if unsafe { bpf_xdp_adjust_head(ctx.ctx, -4) } != 0 {
+        return Err(Foreign);
+    }
+    let head = Frame::from(ctx).head::<TAGGED>()?;
+    head.write::<0, 8>(head.read::<4, 8>());
+    head.write::<8, 4>(head.read::<12, 4>());
+    head.write_words::<12, _, _>([VLAN[0].to_be(), tag.to_be()]);
     Ok(())
 }
 
@@ -65,23 +94,26 @@ fn is_link_of(hop: &Hop, datagram: &Datagram, vlan: u16) -> bool {
         && datagram.ethernet.read::<2, 4>() == [c, d, e, f]
 }
 
-/// Returns the VLAN tag with which the frame would leave again; 0: none.
+/// Returns the VLAN tag with which the frame would leave again.
 #[inline(always)]
-fn vlan(frame: &Frame, datagram: &Datagram, tc: Option<&TcContext>) -> Result<u16, Foreign> {
-    const TAGGED: usize = ETHERNET_HEADER + 4;
+fn vlan(
+    frame: &Frame,
+    datagram: &Datagram,
+    tc: Option<&TcContext>,
+) -> Result<Option<u16>, Foreign> {
     let header = frame.offset(datagram.ip);
     match tc {
         // The kernel has moved the tag out of the frame.
         Some(tc) if header == ETHERNET_HEADER => {
             // SAFETY: the kernel passes a valid `__sk_buff`.
             let skb = unsafe { &*tc.skb.skb };
-            Ok((skb.vlan_present * skb.vlan_tci) as u16)
+            Ok((skb.vlan_present != 0).then_some(skb.vlan_tci as u16))
         }
-        None if header == ETHERNET_HEADER => Ok(0),
+        None if header == ETHERNET_HEADER => Ok(None),
         None if header == TAGGED => {
             let head = frame.head::<TAGGED>()?;
             let is_plain = head.u16::<12>() == VLAN[0];
-            is_plain.then_some(head.u16::<14>()).ok_or(Foreign)
+            is_plain.then_some(Some(head.u16::<14>())).ok_or(Foreign)
         }
         _ => Err(Foreign),
     }

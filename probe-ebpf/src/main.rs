@@ -74,7 +74,7 @@ pub fn receive_tc(ctx: TcContext) -> i32 {
     let interface = InterfaceIndex(unsafe { (*ctx.skb.skb).ifindex });
     match consume(&Frame::from(&ctx), interface, Some(&ctx)) {
         // SAFETY: the helper takes two integers.
-        Ok(MessageFate::Acked) => (unsafe { bpf_redirect(interface.0, 0) }) as i32,
+        Ok(MessageFate::Acked(_)) => (unsafe { bpf_redirect(interface.0, 0) }) as i32,
         Ok(_) => TC_ACT_SHOT,
         // Continue with the next filter.
         Err(Foreign) => TC_ACT_UNSPEC,
@@ -85,7 +85,9 @@ pub fn receive_tc(ctx: TcContext) -> i32 {
 fn receive_message(ctx: &XdpContext) -> u32 {
     let interface = InterfaceIndex(ctx.ingress_ifindex() as u32);
     match consume(&Frame::from(ctx), interface, None) {
-        Ok(MessageFate::Acked) => xdp_action::XDP_TX,
+        Ok(MessageFate::Acked(tag)) if tag == 0 || ack::push_tag(ctx, tag).is_ok() => {
+            xdp_action::XDP_TX
+        }
         Ok(_) => xdp_action::XDP_DROP,
         Err(Foreign) => xdp_action::XDP_PASS,
     }
@@ -101,7 +103,7 @@ fn consume(
     match fate {
         MessageFate::Pong(fate) => maps::count(&maps::FATES, fate as u32),
         MessageFate::Beat(fate) => maps::count(&maps::BEATS, fate as u32),
-        MessageFate::Acked => {
+        MessageFate::Acked(_) => {
             maps::count(&maps::BEATS, BeatFate::Ok as u32);
             maps::count(&maps::ACKS, 0);
         }

@@ -24,8 +24,8 @@ use crate::{
 pub enum MessageFate {
     Pong(Fate),
     Beat(BeatFate),
-    /// A recorded beat, whose frame now holds the ack.
-    Acked,
+    /// A recorded beat, whose frame now holds the ack, but lacks this VLAN tag unless it is 0.
+    Acked(u16),
 }
 
 /// Validates a message that arrived on `interface` for one of this monitor's ports, and records it
@@ -172,8 +172,7 @@ fn beat(
         return Err(Foreign);
     }
     if beat.is_for_daemon() {
-        ack::acknowledge(frame, datagram, (&beat, key), entry)?;
-        return Ok(MessageFate::Acked);
+        return ack::acknowledge(frame, datagram, (&beat, key), entry).map(MessageFate::Acked);
     }
     // Only the daemon knows the other monitors, which may relay beats.
     if !source.admits_beats_from(datagram.source.0) {

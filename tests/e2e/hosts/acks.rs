@@ -75,9 +75,8 @@ impl<'a> Sender<'a> {
         }
     }
 
-    /// Returns the next heartbeat. Its number is odd, so it is never the socket's turn.
     fn next(&mut self) -> Message {
-        self.last.seq = (self.last.seq + 1) | 1;
+        self.last.seq += 1;
         self.last.time += 1 << 20;
         self.last
     }
@@ -109,9 +108,13 @@ impl<'a> Sender<'a> {
         self.exchange(beat, ack(beat))
     }
 
+    /// Beats until the acks take this path, and the socket's turn is not near.
     #[track_caller]
     fn until_acked_by(&mut self, is_ebpf: bool) {
-        let three_in_a_row = || (0..3).all(|_| self.beat() == is_ebpf).then_some(());
+        let three_in_a_row = || {
+            let is_steady = (0..3).all(|_| self.beat() == is_ebpf);
+            (is_steady && self.last.seq % SOCKET_ACK_PERIOD < SOCKET_ACK_PERIOD - 4).then_some(())
+        };
         poll(WITHIN, three_in_a_row).expect("the acks take that path");
     }
 
@@ -152,7 +155,8 @@ fn both_paths_give_the_same_answers() {
         assert_eq!(other.receive(Duration::from_millis(100)), None);
 
         sender.last.seq += 100;
-        assert_eq!(sender.beat(), is_ebpf);
+        assert!(!sender.beat(), "a gap");
+        sender.until_acked_by(is_ebpf);
         let stale = |replay: Message, time| Message {
             time,
             ..replay.refusal(BeatFate::Stale)
@@ -226,6 +230,8 @@ fn acks_keep_their_vlan() {
     // The fleet drops an ack that arrives without the tag.
     net.fleet.sysctl("net/ipv4/conf/all/rp_filter", "1");
     net.fleet.sysctl("net/ipv4/conf/hp0/rp_filter", "1");
-    let _daemon = start(&net, AT_TC, host);
-    Sender::new(&net, host, "198.18.1.1").until_acked_by(true);
+    for top in [AT_XDP, AT_TC] {
+        let _daemon = start(&net, top, host);
+        Sender::new(&net, host, "198.18.1.1").until_acked_by(true);
+    }
 }

@@ -19,7 +19,7 @@ mod warnings;
 
 use std::{
     cmp::Reverse,
-    collections::{BTreeMap, BTreeSet, BinaryHeap, HashMap},
+    collections::{BTreeMap, BTreeSet, BinaryHeap},
     net::IpAddr,
     sync::Arc,
 };
@@ -69,7 +69,7 @@ pub(super) struct Heartbeats {
     /// By [`address_key`], for hosts that use another name.
     addresses: BTreeSet<(u32, ServiceIndex)>,
     /// Services by the identity that such hosts use now.
-    aliases: HashMap<[u64; 2], ServiceIndex>,
+    aliases: BTreeMap<[u64; 2], ServiceIndex>,
     sources: SourceIndex,
     /// Changes for the kernel, which finds each service by the identity that its beats have now.
     pub(super) directory: Vec<DirectoryChange>,
@@ -157,11 +157,15 @@ impl Heartbeats {
         })
     }
 
-    /// Notes that a target has answered a ping that was `sent` then.
+    /// Notes that a target has answered a ping that was `sent` then, and whether raw frames
+    /// fail to reach it.
     #[inline]
-    pub(super) fn note_answer(&mut self, target: TargetIndex, sent: Moment) {
+    pub(super) fn note_answer(&mut self, target: TargetIndex, sent: Moment, needs_sockets: bool) {
         if let Some(host) = self.hosts.get_mut(target) {
             host.answered = sent;
+            if std::mem::replace(&mut host.needs_sockets, needs_sockets) != needs_sockets {
+                self.opened.extend(&host.services);
+            }
         }
     }
 
@@ -251,6 +255,7 @@ impl Heartbeats {
         if let Some(&other) = self.aliases.get(&service.identity) {
             self.drop_alias(other, rows, sessions);
         }
+        self.recheck_aliases(service.identity[0]);
         self.names.insert(service.identity, number);
         self.directory.push(DirectoryChange::Insert(
             service.identity,

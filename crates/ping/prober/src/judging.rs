@@ -199,7 +199,8 @@ impl Prober {
     fn record_answer(&mut self, row: &Row, flight: PingInFlight, before: PingState, now: Moment) {
         let (target, observed) = (flight.target, &self.context.observed);
         let class = self.context.class(row);
-        self.heartbeats.note_answer(target, flight.at);
+        self.heartbeats
+            .note_answer(target, flight.at, self.ports.needs_sockets(target));
         self.fitness.answer(flight.at);
         self.follow_ups.retries.answer(row, flight.at, now);
         // A retry leaves together with the requests to witnesses, and outdates their reports.

@@ -132,6 +132,12 @@ impl PortChooser {
         choice
     }
 
+    /// Returns whether a target has answered only the pings from sockets.
+    #[inline]
+    pub(crate) fn needs_sockets(&self, target: TargetIndex) -> bool {
+        self.sockets.is_pinned(target)
+    }
+
     /// Notes a ping that has left by `path`.
     #[inline]
     pub(crate) fn note_sent(&mut self, flight: PingInFlight, path: u8) {

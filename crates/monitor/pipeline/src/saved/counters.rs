@@ -450,10 +450,10 @@ fn write(
         offset: clock::offset(),
         is_complete,
     })?;
+    let received = exporter.received();
     for (series, total) in totals(&exporter.metrics.gather()) {
         records.write(&Record::Series(series, total))?;
     }
-    let received = exporter.received();
     records.write(&Record::Received(received.fates, received.beats))?;
     let live = &exporter.live;
     let fleet = live.fleet.load_full();

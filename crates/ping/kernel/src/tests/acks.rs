@@ -150,10 +150,19 @@ fn routine_beat_gets_the_bytes_that_the_socket_would_send() {
     let detailed = beat(11).ack_expecting(PERMIT.interval, PERMIT.timeout);
     session.each(|own| assert_eq!(own.deliver(), Some(own.frame_of(detailed))));
     session.each(|own| {
-        (own.beat, own.key) = (beat(13).with_ack(true), keys()[1]);
+        (own.beat, own.key) = (beat(11).with_ack(true), keys()[1]);
         own.kernel.table.hosts()[1].set_beat_key(Some(own.key.fingerprint()));
         assert_eq!(own.deliver(), Some(own.frame_of(own.beat.ack())));
-        assert_eq!(own.row(1).newest_beat().seq, 13);
+        assert_eq!(own.row(1).newest_beat().seq, 11);
+    });
+    session.each(|own| {
+        own.hop.vlan = 7;
+        let with_restored_tag = own.deliver();
+        own.frame.vlan = vec![0x8100];
+        assert_eq!(
+            with_restored_tag,
+            (!own.is_tc).then(|| own.frame_of(detailed))
+        );
     });
     // At TC, a tag that is still in the frame is a second one.
     session.each(|own| {
@@ -162,11 +171,11 @@ fn routine_beat_gets_the_bytes_that_the_socket_would_send() {
     });
     assert_eq!(
         session.kernel.counters().fates().beats[BeatFate::Ok as usize],
-        10
+        12
     );
     assert_eq!(
         [(); 2].map(|()| session.kernel.counters().take_acks()),
-        [10, 0]
+        [12, 0]
     );
 }
 
@@ -180,7 +189,11 @@ fn every_other_beat_is_left_to_the_socket() {
         ("a repeat", |own| own.beat.seq = 10),
         ("a replay", |own| own.beat.seq = 9),
         ("a query", |own| own.beat.seq = 0),
-        ("the socket's turn", |own| own.beat.seq = SOCKET_ACK_PERIOD),
+        ("the socket's turn", |own| {
+            own.row(1).assign_service(WHO);
+            own.row(1).open_session(&beat(SOCKET_ACK_PERIOD - 1), now());
+            own.beat.seq = SOCKET_ACK_PERIOD;
+        }),
         ("another sender", |own| own.beat.epoch += 1),
         ("another service", |own| own.beat.sent += 1),
         ("another timeout", |own| own.beat.session = 1_000),
@@ -204,7 +217,7 @@ fn every_other_beat_is_left_to_the_socket() {
         ("an unresolved neighbour", |own| own.hop = Hop::default()),
         ("another link", |own| own.frame.macs[0][5] = 3),
         ("another VLAN", |own| own.frame.vlan = vec![0x8100]),
-        ("a stripped tag", |own| own.hop.vlan = 7),
+        ("a gap", |own| own.beat.seq = 12),
     ];
     let mut session = Session::new();
     for (what, change) in cases {

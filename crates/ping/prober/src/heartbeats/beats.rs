@@ -45,9 +45,6 @@ impl Heartbeats {
             }
             None => self.find(beat, source, arrival.at, rows, sessions),
         };
-        if number.is_none() {
-            self.withdraw_alias(beat, source);
-        }
         if let Some(service) = number
             && self.get(service).is_some_and(|known| !known.admits(source))
             && !sessions.relays.contain(source)

@@ -23,6 +23,8 @@ pub(super) struct HostServices {
     pub(super) answered: Moment,
     /// When the first of the last missed pings was sent.
     pub(super) missed: Moment,
+    /// Whether it answers only pings from sockets, so that acks need them too.
+    pub(super) needs_sockets: bool,
 }
 
 impl ServiceHosts {

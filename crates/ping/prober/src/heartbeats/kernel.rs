@@ -1,9 +1,7 @@
 //! Decides what eBPF may do with the beats of a service. It leaves the others to the sockets.
 
-use std::net::IpAddr;
-
 use heartprobe_rows::key_id::KeyId;
-use probe_common::{beat::Beat, index::ServiceIndex};
+use probe_common::index::ServiceIndex;
 
 use super::Heartbeats;
 use crate::context::Context;
@@ -24,18 +22,22 @@ impl Heartbeats {
         let is_certain = known.claim().is_none() && !is_renamed;
         let source = known.arrival.map(|last| last.source);
         let is_from_host = source.is_some() && source == known.address;
-        let may_ack = known.wants_acks && is_certain && is_from_host;
+        let needs_sockets = self
+            .hosts
+            .get(known.target)
+            .is_some_and(|host| host.needs_sockets);
+        let may_ack = known.wants_acks && !needs_sockets && is_certain && is_from_host;
         check.set_ack_permit(may_ack.then(|| known.ack_permit(row)));
     }
 
-    /// Ends eBPF's acks for a sender that its address no longer matches with a service.
-    pub(super) fn withdraw_alias(&mut self, beat: &Beat, source: IpAddr) {
-        if let Some(&number) = self.aliases.get(&beat.identity())
-            && let Some(known) = self.get_mut(number)
-            && known.has_address(source)
-            && known.arrival.take().is_some()
-        {
-            self.opened.push(number);
+    /// Leaves the next beats of aliases with this host identity to the sockets, because a target
+    /// now has that name.
+    pub(super) fn recheck_aliases(&mut self, host: u64) {
+        for (_, &number) in self.aliases.range([host, 0]..=[host, u64::MAX]) {
+            if let Some(Some(known)) = self.known.get_mut(number.get()) {
+                known.arrival = None;
+                self.opened.push(number);
+            }
         }
     }
 }

@@ -1,12 +1,13 @@
 mod heard;
 mod namesakes;
 mod parents;
+mod permits;
 mod recordings;
 mod reloads;
 mod restarts;
 mod sweep;
 
-use std::{sync::mpsc::Receiver, time::Duration};
+use std::{collections::HashMap, sync::mpsc::Receiver, time::Duration};
 
 use heartprobe_fleet::{
     Adopted, Fleet, Name, Target,
