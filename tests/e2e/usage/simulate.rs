@@ -121,6 +121,22 @@ fn every_fate_is_reported_for_stamp_and_icmp_over_ipv6() {
 }
 
 #[test]
+fn heartbeats_are_acknowledged_and_dead_services_make_zombies() {
+    require_root!();
+    let (report, all) = succeeds(
+        "--targets 200 --services 2 --zombies 20 --interval 500ms --for 17s --dead 5 --flapping 5 \
+         --lossy 20 --loss 20%",
+        &[],
+    );
+    assert!(line(&report, "zombies").contains(" 20 of 20: "), "{all}");
+    assert!(!line(&report, "heartbeats").contains(" 0 "), "{all}");
+    assert!(
+        line(&report, "acks").ends_with("; 0 wrong, 0 missing"),
+        "{all}"
+    );
+}
+
+#[test]
 fn several_monitors_agree() {
     require_root!();
     let (report, all) = succeeds(
@@ -213,6 +229,9 @@ fn invalid_options_and_missing_tools_are_reported() {
         (&["--outage", "10@5s+1s"], "--outage: verdicts take up to"),
         (&["--interval", "100ms", "--timeout", "1s"], "--timeout"),
         (&["--delay", "2s"], "--delay"),
+        (&["--services", "200"], "2000000 services"),
+        (&["--zombies", "1"], "add --services"),
+        (&["--services", "1", "--zombies", "100%"], "too few for"),
     ] {
         let refused = run(arguments);
         let error = String::from_utf8_lossy(&refused.stderr).into_owned();

@@ -7,6 +7,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod agents;
 pub mod fleet;
 pub mod http;
 pub mod metrics;

@@ -19,7 +19,8 @@ pub fn read(text: impl BufRead, take: impl FnMut(&Sample<'_>) -> Option<()>) -> 
     read_some(text, &[""], take)
 }
 
-/// Works like [`read`], but of the many samples `heartprobe_target_NAME` it parses only those whose `NAME` begins with one of `wanted`.
+/// Works like [`read`], but of the many samples `heartprobe_target_NAME` and
+/// `heartprobe_service_NAME` it parses only those whose `NAME` begins with one of `wanted`.
 pub fn read_some(
     mut text: impl BufRead,
     wanted: &[&str],
@@ -33,6 +34,7 @@ pub fn read_some(
             && !line.starts_with('#')
             && line
                 .strip_prefix("heartprobe_target_")
+                .or_else(|| line.strip_prefix("heartprobe_service_"))
                 .is_none_or(is_wanted);
         if is_sample && Sample::parse(line).as_ref().and_then(&mut take).is_none() {
             let what = format!("not a sample: {line:.80}");

@@ -49,7 +49,7 @@ impl SimulatedFleet {
     }
 
     /// Returns the two ends of the connection between a monitor and the fleet: that of the monitor comes first.
-    fn ends(&self, monitor: usize) -> [IpAddr; 2] {
+    pub fn ends(&self, monitor: usize) -> [IpAddr; 2] {
         [1, 2].map(|end| match self.prefix {
             IpNet::V4(_) => Ipv4Addr::new(192, 0, 2, (4 * monitor + end) as u8).into(),
             IpNet::V6(_) => {

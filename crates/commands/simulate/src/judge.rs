@@ -11,6 +11,8 @@
 //! late deaths were found. While the simulator itself sends replies `too late`, it does not check
 //! the verdicts on the hosts of `--late`.
 
+mod services;
+
 use std::{
     collections::{BTreeMap, HashMap},
     time::Duration,
@@ -22,6 +24,7 @@ use heartprobe_verdicts::{
 };
 use probe_common::simulation::{HostRole, Phase, Simulation};
 
+use self::services::{SESSION, ServiceTruth};
 use super::{backlog::Slowness, scrape::Scrape};
 
 /// How much a verdict may differ from the policy's times, ns, because pings take time on a busy machine.
@@ -58,6 +61,11 @@ impl JudgeRules {
     /// Returns how soon after its death a host must be critical or dead by the policy.
     pub fn bound(&self, state: State) -> u64 {
         u64::from(self.missed_for(state)) * self.interval + self.timeout
+    }
+
+    /// Returns how soon after a service's last heartbeat its host must be a zombie.
+    pub fn zombie_bound(&self) -> u64 {
+        SESSION.max(self.interval + self.timeout)
     }
 
     fn missed_for(&self, state: State) -> u32 {
@@ -111,6 +119,8 @@ pub struct WrongVerdict {
     pub answered: bool,
     /// The verdict.
     pub held: State,
+    /// Whether the verdict is on one of the host's services.
+    pub is_on_service: bool,
     /// When it was first seen.
     pub at: u64,
 }
@@ -174,6 +184,10 @@ pub struct Judge {
     pub detections: Detections,
     /// Deaths by loss.
     pub mistakes: Mistakes,
+    /// What the services have sent.
+    pub services: ServiceTruth,
+    /// Well hosts that were seen as zombies, and how long after `settled` that was.
+    pub zombies: HashMap<u32, u64>,
     silent: HashMap<u32, HostSilence>,
     /// By the number of the host. They take long to compute, and never change.
     roles: Vec<HostRole>,
@@ -195,6 +209,8 @@ impl Judge {
             unknown: BTreeMap::new(),
             detections: Detections::default(),
             mistakes: Mistakes::default(),
+            services: ServiceTruth::default(),
+            zombies: HashMap::new(),
             silent: HashMap::new(),
             roles: Vec::new(),
             restarted: None,
@@ -205,6 +221,7 @@ impl Judge {
     /// Notes that the monitor was started again at `now`. Returns until when each host has been judged.
     pub fn restart(&mut self, now: u64) -> u64 {
         self.restarted = Some(now);
+        self.services.heard_since = now + self.rules.settles();
         now + self.rules.warm_up()
     }
 
@@ -231,10 +248,14 @@ impl Judge {
         }
         let published = caught_up.max(from.saturating_sub(MAX_PUBLISHING_DELAY));
         let earlier = published.saturating_sub(DELAY_FACTOR * slowness.delay);
+        let service_states = &scrape.service_states;
         let mut is_behind = false;
         for (number, &held) in (0..fleet.hosts).zip(&scrape.states) {
             let role = self.roles[number as usize];
-            if held == State::Up && role == HostRole::Well {
+            if held == State::Up
+                && role == HostRole::Well
+                && self.services.are_well(number, service_states, from)
+            {
                 continue;
             }
             if self.is_starting(role, held, from) {
@@ -245,27 +266,45 @@ impl Judge {
             if role == HostRole::Lossy {
                 self.mistakes.see(number, held == State::Dead, until);
             }
+            if (role, held) == (HostRole::Well, State::Zombie) {
+                self.zombies.entry(number).or_insert(until - settled);
+            }
             let pings = scrape.pings[number as usize];
             if held == State::Unknown {
                 self.unknown.entry(number).or_insert(until);
                 continue;
             }
-            let is_true_since = |from| self.is_true(fleet, number, held, pings, [from, until]);
+            let of_service = |from| {
+                self.services
+                    .false_state(number, service_states, [from, until])
+            };
+            if of_service(from) == Some(State::Unknown) {
+                self.unknown.entry(number).or_insert(until);
+            }
             // The simulator has then really left pings unanswered.
             let is_excused = role == HostRole::Late && slowness.has_missed_timeouts;
-            if is_excused || is_true_since(from) {
-                continue;
-            }
-            let verdicts = if self.is_starting(role, held, earlier) || is_true_since(earlier) {
-                is_behind = true;
-                &mut self.late
-            } else {
-                &mut self.wrong
+            let error_since = |from| {
+                if !is_excused && !self.is_true(fleet, number, held, pings, [from, until]) {
+                    return Some((held, false));
+                }
+                let state = of_service(from).filter(|&state| state != State::Unknown)?;
+                Some((state, true))
             };
+            let Some((reported, is_on_service)) = error_since(from) else {
+                continue;
+            };
+            let verdicts =
+                if self.is_starting(role, held, earlier) || error_since(earlier).is_none() {
+                    is_behind = true;
+                    &mut self.late
+                } else {
+                    &mut self.wrong
+                };
             verdicts.entry(number).or_insert(WrongVerdict {
                 role,
                 answered: phase.answers,
-                held,
+                held: reported,
+                is_on_service,
                 at: until,
             });
         }
@@ -276,6 +315,35 @@ impl Judge {
 
     /// Returns whether a verdict can be true for a host at some moment between two times.
     fn is_true(
+        &self,
+        fleet: &Simulation,
+        number: u32,
+        held: State,
+        pings: u32,
+        between: [u64; 2],
+    ) -> bool {
+        let by_pings = |state| self.is_true_by_pings(fleet, number, state, pings, between);
+        let (services, role, [from, until]) = (&self.services, fleet.role(number), between);
+        match held {
+            State::Zombie => {
+                services.may_be_dead(number, between)
+                    && (by_pings(State::Up) || by_pings(State::Overloaded))
+            }
+            State::Up if role == HostRole::Well => {
+                !services.is_silent_for(number, self.rules.zombie_bound(), from)
+            }
+            // A heartbeat revives a dead host before its next pong does.
+            State::Critical
+                if services.per_host > 0 && fleet.phase(role, number, until).answers =>
+            {
+                by_pings(held) || by_pings(State::Dead)
+            }
+            _ => by_pings(held),
+        }
+    }
+
+    /// Returns the same for a host without services.
+    fn is_true_by_pings(
         &self,
         fleet: &Simulation,
         number: u32,

@@ -12,6 +12,7 @@ mod monitor;
 mod report;
 mod run;
 mod scrape;
+mod services;
 mod storage;
 
 use std::{process::ExitCode, str::FromStr, time::Duration};
@@ -32,7 +33,7 @@ use probe_common::{
     simulation::{HostRole, Simulation, stride},
 };
 
-use self::{fleet::SimulatedFleet, judge::JudgeRules, run::SimulationPlan};
+use self::{fleet::SimulatedFleet, judge::JudgeRules, run::SimulationPlan, services::ServicePlan};
 
 /// Probe a simulated fleet of any size on this machine, and judge the verdicts
 ///
@@ -42,7 +43,7 @@ use self::{fleet::SimulatedFleet, judge::JudgeRules, run::SimulationPlan};
 /// the machine, and nothing stays behind.
 ///
 /// Needs root, Linux 5.15 or later with eBPF, and `ip` of iproute2. The exit code is 0 if all was well, and 1 if a verdict
-/// was false, late or missing, a ping was lost or not sent, or the monitor was slow to stop.
+/// was false, late or missing, a ping was lost or not sent, a heartbeat got no ack, or the monitor was slow to stop.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Shares are written 0.1% or, as a number of hosts, 100.
 
@@ -51,6 +52,7 @@ Examples:
   heartprobe simulate --targets 1000000 --for 5m
   heartprobe simulate --targets 100000 --outage 1000@20s+15s
   heartprobe simulate --targets 100000 --restart 20s
+  heartprobe simulate --services 2 --zombies 10%
   heartprobe simulate --monitors 3
   heartprobe simulate --probe icmp
   heartprobe simulate --targets 50000 --ipv6 --with 'engine: socket'")]
@@ -58,6 +60,10 @@ pub struct SimulateArgs {
     /// Number of hosts
     #[arg(long, value_name = "NUMBER", default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(1..=i64::from(MOST)))]
     targets: u32,
+
+    /// Number of services on each host, which send heartbeats as the default agent does
+    #[arg(long, value_name = "NUMBER", default_value_t = 0)]
+    services: u32,
 
     /// How the hosts are probed
     #[arg(long, value_name = "KIND", default_value = "heartprobe", value_parser = PossibleValuesParser::new(ProbeKind::WORDS.map(|(word, _)| word)))]
@@ -110,6 +116,10 @@ pub struct SimulateArgs {
     /// Time after which late hosts answer [default: halfway between late_after and the timeout]
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     delay: Option<Duration>,
+
+    /// Hosts on which a service dies once every host has been judged [default: 0.1% with --services]
+    #[arg(long, value_name = "SHARE")]
+    zombies: Option<HostShare>,
 
     /// Hosts that die together, when (once every host has been judged), and for how long
     #[arg(long, value_name = "SHARE@TIME+DURATION")]
@@ -258,8 +268,9 @@ impl SimulateArgs {
         } else {
             ""
         };
+        let services = self.service_plan()?;
         top.push(format!(
-            "defaults: {{interval: {interval}, timeout: {timeout}, late_after: {late_after}, probe: {probe}{retries}}}"
+            "defaults: {{interval: {interval}, timeout: {timeout}, late_after: {late_after}, probe: {probe}{retries}{}}}", services.setting()
         ));
         let outage = self.outage;
         let mut kinds = ProbeKind::WORDS.into_iter();
@@ -281,11 +292,35 @@ impl SimulateArgs {
             monitors: self.monitors.into(),
             probe: kind.map_or_else(ProbeKind::default, |(_, kind)| kind),
             fleet,
+            services,
             outage: outage.map(|outage| [ns(outage.begin), ns(outage.lasts)]),
             restart: self.restart.map(ns),
             rules,
             time: ns(self.time),
             look: self.look,
+        })
+    }
+
+    fn service_plan(&self) -> anyhow::Result<ServicePlan> {
+        let all = u64::from(self.targets) * u64::from(self.services);
+        anyhow::ensure!(
+            all <= MOST.into(),
+            "--services: the fleet would have {all} services, and a monitor takes at most {MOST}"
+        );
+        anyhow::ensure!(
+            self.services > 0 || self.zombies.is_none(),
+            "--zombies needs services that can die: add --services 1"
+        );
+        let well = self.targets - self.faulty()?.iter().sum::<u32>();
+        let usual = HostShare::Millionths(1_000).of(self.targets).min(well);
+        let zombies = self.zombies.map_or(usual, |share| share.of(self.targets));
+        anyhow::ensure!(
+            zombies <= well,
+            "--zombies: {well} hosts without another fault are too few for {zombies} zombies"
+        );
+        Ok(ServicePlan {
+            per_host: self.services,
+            zombies,
         })
     }
 

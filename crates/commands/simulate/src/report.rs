@@ -18,6 +18,7 @@ use super::{
     judge::{Judge, JudgeRules, Mistakes, WrongVerdict},
     margin::Margin,
     scrape::Scrape,
+    services::{BeatTraffic, ServicePlan},
 };
 
 /// The maximum number of verdicts that are listed in the report.
@@ -38,6 +39,8 @@ pub struct SimulationCounts {
     pub replies: [u64; Reply::ALL.len()],
     /// Pings whose pong the simulator could not send in time.
     pub too_late: u64,
+    /// The traffic of services.
+    pub beats: BeatTraffic,
     /// What the monitor used.
     pub usage: Usage,
     /// The number of scrapes so far.
@@ -89,19 +92,26 @@ impl SimulationCounts {
 }
 
 /// Returns the header of [`line`].
-pub fn head() -> String {
+pub fn head(judge: &Judge) -> String {
     let mut head = format!(
         "{:>6} {:>9} {:>9} {:>6} {:>6} {:>8} {:>8} {:>8} {:>8}",
         "time", "pings/s", "pongs/s", "lost", "unsent", "lag p99", "CPU", "machine", "memory"
     );
-    for state in State::ALL
-        .into_iter()
-        .filter(|&state| state != State::Zombie)
-    {
+    for state in states(judge) {
         // A few characters more than the longest likely number.
         let _ = write!(head, " {:>1$}", state.name(), width(state));
     }
-    head + "   false    late"
+    head += "   false    late";
+    if judge.services.per_host > 0 {
+        head += "   beats/s    acks/s repeats/s overflows";
+    }
+    head
+}
+
+/// Returns the states that have a column.
+fn states(judge: &Judge) -> impl Iterator<Item = State> {
+    let is_possible = |state: &State| *state != State::Zombie || judge.services.per_host > 0;
+    State::ALL.into_iter().filter(is_possible)
 }
 
 fn width(state: State) -> usize {
@@ -143,13 +153,17 @@ pub fn line(
         .min(counts[up]);
     counts[pending] += without_series;
     counts[up] -= without_series;
-    for state in State::ALL
-        .into_iter()
-        .filter(|&state| state != State::Zombie)
-    {
+    for state in states(judge) {
         let _ = write!(line, " {:>1$}", counts[state as usize], width(state));
     }
     let _ = write!(line, " {:>7} {:>7}", judge.wrong.len(), judge.late.len());
+    if judge.services.per_host > 0 {
+        let new = now.beats.since(before.beats);
+        for count in [new.counts.beats, new.counts.acks, new.counts.repeats] {
+            let _ = write!(line, " {:>9.0}", new.rate(count));
+        }
+        let _ = write!(line, " {:>9}", now.beats.overflows);
+    }
     line
 }
 
@@ -170,10 +184,23 @@ fn short(seconds: f64) -> String {
     }
 }
 
+/// Describes times to detect, beside the policy's bound; all in ns.
+fn spread(mut times: Vec<u64>, bound: u64) -> String {
+    times.sort_unstable();
+    let show = |time: u64| short(time as f64 / 1e9);
+    let [p50, p99, max] =
+        [0.5, 0.99, 1.0].map(|share| quantile(&times, share).map_or("-".into(), show));
+    format!("p50 {p50}, p99 {p99}, max {max} (policy: {})", show(bound))
+}
+
 /// The results of a simulation.
 pub struct SimulationReport {
     /// The simulated fleet.
     pub fleet: Simulation,
+    /// Its services.
+    pub services: ServicePlan,
+    /// Their traffic after the start.
+    pub beats: BeatTraffic,
     /// How many monitors there are, and how many of them probe each host.
     pub monitors: [usize; 2],
     /// The rules of the judge.
@@ -196,6 +223,7 @@ impl SimulationReport {
     /// Returns whether the monitor did everything right.
     pub fn is_good(&self) -> bool {
         self.lost == 0
+            && self.beats.is_good()
             && self.unsent() == 0
             && self.pace() >= LEAST_PACE
             && self.judge.wrong.is_empty()
@@ -278,7 +306,12 @@ impl SimulationReport {
                 "is silent"
             };
             let [role, held] = [verdict.role.name(), verdict.held.name()];
-            let what = format!("{kind}: {role}, {answers}: reported {held}");
+            let subject = if verdict.is_on_service {
+                "a service "
+            } else {
+                ""
+            };
+            let what = format!("{kind}: {role}, {answers}: {subject}reported {held}");
             (number, what, verdict.at)
         };
         let wrong = wrong.iter().map(|verdict| describe("false", verdict));
@@ -331,20 +364,8 @@ impl SimulationReport {
             (State::Critical, &found.critical),
             (State::Dead, &found.dead),
         ] {
-            let mut times = times.clone();
-            times.sort_unstable();
-            let share =
-                |share| quantile(&times, share).map_or("-".into(), |time| short(time as f64 / 1e9));
-            writeln!(
-                f,
-                "           {} {}: p50 {}, p99 {}, max {} (policy: {})",
-                times.len(),
-                state.name(),
-                share(0.5),
-                share(0.99),
-                share(1.0),
-                short(self.rules.bound(state) as f64 / 1e9),
-            )?;
+            let spread = spread(times.clone(), self.rules.bound(state));
+            writeln!(f, "           {} {}: {spread}", times.len(), state.name())?;
         }
         Ok(())
     }
@@ -424,8 +445,21 @@ impl fmt::Display for SimulationReport {
         let seconds = self.seconds();
         writeln!(f, "time       {seconds:.1} s, after all had been judged")?;
         self.traffic(f)?;
+        if self.services.per_host > 0 {
+            write!(f, "{}", self.beats)?;
+        }
         self.cost(f)?;
         self.detection(f)?;
+        if self.services.per_host > 0 {
+            let times = self.judge.zombies.values().copied().collect();
+            writeln!(
+                f,
+                "zombies    {} of {}: {}",
+                self.judge.zombies.len(),
+                self.services.zombies,
+                spread(times, self.rules.zombie_bound())
+            )?;
+        }
         self.mistakes(f)?;
         self.verdicts(f)?;
         write!(f, "{}", self.margin())?;

@@ -18,7 +18,12 @@ use heartprobe_cluster::OBSERVERS;
 use heartprobe_kernel::simulate::SimulateKernel;
 use heartprobe_net::namespace::Namespace;
 use heartprobe_os::{clock, stdout};
-use heartprobe_rig::usage::Usage;
+use heartprobe_rig::{
+    agents::{Agents, BEAT_INTERVAL},
+    usage::Usage,
+};
+use heartprobe_time::nanos;
+use heartprobe_verdicts::verdict::State;
 use heartprobe_yaml::keys::new_key;
 use probe_common::{
     maps::{ProbeKind, Reflector},
@@ -39,6 +44,7 @@ use super::{
     late::{self, LateHosts},
     monitor::MonitorProcess,
     report::{self, SimulationCounts, SimulationReport},
+    services::{BeatTraffic, ServicePlan},
 };
 
 /// Time between two lines of output, ns. Slightly less than a second, because the checks are not exact.
@@ -54,6 +60,8 @@ const START: Duration = Duration::from_mins(2);
 pub struct SimulationPlan {
     /// The addresses of the hosts.
     pub fleet: SimulatedFleet,
+    /// Their services.
+    pub services: ServicePlan,
     /// How the hosts are probed.
     pub probe: ProbeKind,
     /// The behaviour of the hosts. The times of flapping and of the outage are set later.
@@ -104,6 +112,7 @@ struct RunningSimulation<'a> {
     simulation: Simulation,
     kernel: SimulateKernel,
     late: LateHosts,
+    agents: Option<Agents>,
     monitors: Vec<MonitorProcess<'a>>,
     /// The key of their cluster, which they read through this process.
     _key: File,
@@ -138,12 +147,16 @@ impl<'a> RunningSimulation<'a> {
                 .enter(|| Ok(kernel.attach(&wire(number))))?
                 .context("answering at the fleet's end of the wire")?;
         }
+        let agents = plan
+            .services
+            .start(plan.fleet, &plan.simulation, monitors, fleet)?;
         let (monitors, key) = start_monitors(plan, monitors)?;
         Ok(Self {
             plan,
             simulation: plan.simulation,
             kernel,
             late,
+            agents,
             monitors,
             _key: key,
         })
@@ -178,7 +191,7 @@ impl<'a> RunningSimulation<'a> {
         let round = u64::from(self.simulation.hosts) * observers as u64;
         let mut begin = clock::monotonic().0 + rules.settles();
         let latest_begin = begin + START.as_nanos() as u64;
-        let (mut judge, mut backlog) = (Judge::new(rules), Backlog::new(rules.warm_up()));
+        let (mut judge, mut backlog) = (self.judge(), Backlog::new(rules.warm_up()));
         // Pings that were missed although all hosts answered.
         let mut missed_before = None;
         let [mut now, mut first, mut closed] = std::array::from_fn(|_| SimulationCounts::default());
@@ -186,6 +199,7 @@ impl<'a> RunningSimulation<'a> {
         let mut restart = self.plan.restart;
         // While a monitor starts again, pings are lost as in its first start.
         let mut starts_until = None;
+        let mut beats_at_start = BeatTraffic::default();
         let mut tick = interval(self.plan.look);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -200,10 +214,11 @@ impl<'a> RunningSimulation<'a> {
             if missed_before.is_none() && at >= begin {
                 begin = clock::monotonic().0;
                 // A slow machine needs longer to judge every host.
-                if now.scrape.pending == 0 || at >= latest_begin {
+                if now.scrape.pending == 0 && now.scrape.pending_services == 0 || at >= latest_begin
+                {
                     missed_before = Some(now.unaccounted());
                     self.simulation.begin = begin;
-                    self.kernel.set(&self.simulation)?;
+                    self.apply_faults(false)?;
                 }
             }
             let settled = begin + rules.interval + rules.warm_up();
@@ -216,10 +231,14 @@ impl<'a> RunningSimulation<'a> {
                 .filter(is_counted)
                 .map_or(0, |before| now.lost_since(before));
             progress.print(&now, settled, lost, &judge)?;
+            // An ack that a restart has cost is missed only when the next heartbeat is due.
+            if judge.settled.is_none() || at < judge.services.heard_since + nanos(BEAT_INTERVAL) {
+                beats_at_start = now.beats;
+            }
             if judge.settled.is_none() && at >= settled {
                 judge.settled = Some(at);
                 first.clone_from(&now);
-                self.schedule_outage(at)?;
+                self.begin_measurement(at)?;
             } else if first.usage.at == 0 {
                 first.clone_from(&now);
             }
@@ -250,6 +269,8 @@ impl<'a> RunningSimulation<'a> {
             monitors: [self.plan.monitors, observers],
             rules,
             judge,
+            services: self.plan.services,
+            beats: now.beats.since(beats_at_start),
             counts: [first, now],
             lost: missed_before.map_or(0, |before| closed.lost_since(before)),
             closed,
@@ -258,18 +279,39 @@ impl<'a> RunningSimulation<'a> {
         })
     }
 
-    /// Lets the planned outage begin at its time after `settled` (ns).
-    fn schedule_outage(&mut self, settled: u64) -> anyhow::Result<()> {
+    fn judge(&self) -> Judge {
+        let mut judge = Judge::new(self.plan.rules);
+        if let Some(agents) = &self.agents {
+            judge.services.per_host = self.plan.services.per_host;
+            judge.services.log = agents.log();
+        }
+        judge
+    }
+
+    /// Lets the zombies' services die, and the planned outage begin at its time after `settled` (ns).
+    fn begin_measurement(&mut self, settled: u64) -> anyhow::Result<()> {
         if let Some([begin, lasts]) = self.plan.outage {
             self.simulation.outage = [settled + begin, settled + begin + lasts];
-            self.kernel.set(&self.simulation)?;
         }
-        Ok(())
+        self.apply_faults(true)
+    }
+
+    /// Has hosts and services behave as the simulation says.
+    fn apply_faults(&mut self, has_zombies: bool) -> anyhow::Result<()> {
+        if let Some(agents) = &self.agents {
+            agents.set_faults(self.plan.services.faults(self.simulation, has_zombies));
+        }
+        Ok(self.kernel.set(&self.simulation)?)
     }
 
     /// Reads all counters.
     fn look(&mut self, counts: &mut SimulationCounts) -> anyhow::Result<()> {
         self.check_monitors()?;
+        let services = self.simulation.hosts * self.plan.services.per_host;
+        counts
+            .scrape
+            .service_states
+            .resize(services as usize, State::Up);
         counts.scrape.begin(&self.simulation);
         for monitor in &self.monitors {
             monitor.scrape(&self.simulation, &mut counts.scrape)?;
@@ -282,6 +324,16 @@ impl<'a> RunningSimulation<'a> {
         counts.too_late = self.late.too_late();
         let processes: Vec<_> = self.monitors.iter().map(MonitorProcess::id).collect();
         counts.usage = Usage::now(&processes);
+        if let Some(agents) = &self.agents {
+            counts.beats = BeatTraffic {
+                time: counts.usage.at,
+                counts: agents
+                    .counts()
+                    .context("the hosts' agents could not go on")?,
+                overflows: counts.scrape.counts.overflows,
+                cpu: Agents::cpu_time(),
+            };
+        }
         counts.scrapes += 1;
         counts.busy_sum += counts.scrape.busiest_prober;
         Ok(())
@@ -320,7 +372,7 @@ impl ProgressLines {
                 return Ok(());
             }
             if self.lines.is_multiple_of(LINES) {
-                stdout::line(report::head())?;
+                stdout::line(report::head(judge))?;
             }
             self.lines += 1;
             let time = at as i64 - settled as i64;

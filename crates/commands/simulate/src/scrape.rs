@@ -6,7 +6,10 @@ use std::{
 };
 
 use heartprobe_os::clock;
-use heartprobe_rig::metrics::{self, Counts};
+use heartprobe_rig::{
+    agents::service_number,
+    metrics::{self, Counts},
+};
 use heartprobe_values::sample::Sample;
 use heartprobe_verdicts::verdict::State;
 use probe_common::{address::Address, simulation::Simulation};
@@ -30,6 +33,10 @@ pub struct Scrape {
     pub states: Vec<State>,
     /// Pings sent, by number of the host; 0 without series.
     pub pings: Vec<u32>,
+    /// Services that are not judged yet, by all monitors together.
+    pub pending_services: u64,
+    /// The states of services, host by host. The owner sets its length.
+    pub service_states: Vec<State>,
 }
 
 impl Scrape {
@@ -44,6 +51,8 @@ impl Scrape {
         self.states.resize(hosts, State::Up);
         self.pings.clear();
         self.pings.resize(hosts, 0);
+        self.pending_services = 0;
+        self.service_states.fill(State::Up);
     }
 
     /// Adds the metrics of a monitor.
@@ -73,6 +82,14 @@ impl Scrape {
                 if state != State::Up {
                     self.states[host] = state;
                 }
+            }
+            "heartprobe_service_state" if count != State::Up as u64 => {
+                let per_host = self.service_states.len() / self.states.len();
+                let service = host()? * per_host + service_number(sample.label("service")?)?;
+                *self.service_states.get_mut(service)? = *State::ALL.get(count as usize)?;
+            }
+            "heartprobe_services" if sample.label("state")? == State::Pending.name() => {
+                self.pending_services += count;
             }
             "heartprobe_target_pings_total" => self.pings[host()?] = count as u32,
             "heartprobe_retries_total" => self.retries += count,

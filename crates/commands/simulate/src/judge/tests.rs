@@ -271,3 +271,106 @@ fn late_hosts_may_be_critical_if_the_simulator_missed_their_timeouts() {
     };
     assert_eq!([true, false].map(critical), [0, 10]);
 }
+
+/// Checks a host that answers, and whose service sends its last heartbeat at second 20. `tell`
+/// returns the verdicts on the host and on the service at each second.
+fn watch_service(restart: Option<u64>, tell: impl Fn(u64) -> [State; 2]) -> Judge {
+    let fleet = Simulation {
+        hosts: 1,
+        faulty: [0; 5],
+        ..fleet(1)
+    };
+    let mut judge = Judge::new(rules());
+    judge.settled = Some(START);
+    judge.services.per_host = 1;
+    judge.services.log = heartprobe_rig::agents::BeatLog::new(1).into();
+    for second in 0..70 {
+        let now = START + second * SECOND;
+        if second <= 20 && second % 5 == 0 {
+            judge.services.log.record(0, now);
+        }
+        if restart == Some(second) {
+            judge.restart(now);
+        }
+        let [host, service] = tell(second);
+        let scrape = Scrape {
+            between: [now, now],
+            states: vec![host],
+            service_states: vec![service],
+            pings: vec![0],
+            ..Scrape::default()
+        };
+        judge.look(&fleet, &scrape, Slowness::default());
+    }
+    judge
+}
+
+/// Returns the right verdicts for [`watch_service`].
+fn zombie_in_time(second: u64) -> [State; 2] {
+    match second {
+        ..30 => [State::Up, State::Up],
+        30..35 => [State::Up, State::Critical],
+        _ => [State::Zombie, State::Dead],
+    }
+}
+
+/// Returns the numbers of false, late and missing verdicts.
+fn errors(judge: &Judge) -> [usize; 3] {
+    [judge.wrong.len(), judge.late.len(), judge.unknown.len()]
+}
+
+#[test]
+fn zombie_must_appear_when_its_session_ends() {
+    for (at, expected) in [
+        (10, [1, 0, 0]),
+        (34, [1, 0, 0]),
+        (35, [0, 0, 0]),
+        (38, [0, 1, 0]),
+        (u64::MAX, [1, 1, 0]),
+    ] {
+        let judge = watch_service(None, |second| {
+            let host = if second < at {
+                State::Up
+            } else {
+                State::Zombie
+            };
+            [host, zombie_in_time(second)[1]]
+        });
+        assert_eq!(errors(&judge), expected, "{at}");
+        let found = judge.zombies.get(&0).copied();
+        assert_eq!(found, at.checked_mul(SECOND));
+    }
+}
+
+#[test]
+fn wrong_state_of_a_service_is_reported() {
+    for (at, held, expected) in [
+        (12, State::Critical, [1, 0, 0]),
+        (12, State::Unknown, [0, 0, 1]),
+        (33, State::Dead, [1, 0, 0]),
+        (33, State::Up, [1, 0, 0]),
+        (50, State::Critical, [1, 0, 0]),
+    ] {
+        let judge = watch_service(None, |second| {
+            let [host, service] = zombie_in_time(second);
+            [host, if second == at { held } else { service }]
+        });
+        assert_eq!(errors(&judge), expected, "{held:?} at {at}");
+    }
+}
+
+#[test]
+fn restart_allows_one_more_session_and_no_false_zombie() {
+    let unknown_until = |end| {
+        errors(&watch_service(Some(28), |second| match second {
+            28.. if second < end => [State::Up, State::Unknown],
+            _ => zombie_in_time(second),
+        }))
+    };
+    assert_eq!([43, 70].map(unknown_until), [[0, 0, 0], [1, 1, 1]]);
+    let judge = watch_service(Some(6), |second| match second {
+        7 => [State::Zombie, State::Dead],
+        _ => zombie_in_time(second),
+    });
+    assert_eq!(errors(&judge), [1, 0, 0]);
+}

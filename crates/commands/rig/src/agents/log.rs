@@ -1,0 +1,56 @@
+//! When each service has really sent heartbeats: the truth for the verdicts on services.
+
+use std::sync::atomic::{
+    AtomicU64,
+    Ordering::{Acquire, Relaxed, Release},
+};
+
+use super::schedule::BEAT_INTERVAL;
+
+/// A shorter time between two heartbeats is routine, ns.
+const MIN_GAP: u64 = BEAT_INTERVAL.as_nanos() as u64 * 3 / 2;
+
+/// The latest heartbeat and the latest gap of each service, in ns of the monotonic clock. Services
+/// are numbered host by host. One thread writes, and any may read.
+#[derive(Debug, Default)]
+pub struct BeatLog {
+    latest: Vec<AtomicU64>,
+    gaps: Vec<[AtomicU64; 2]>,
+}
+
+impl BeatLog {
+    /// Creates the log of so many services.
+    pub fn new(services: usize) -> Self {
+        Self {
+            latest: (0..services).map(|_| AtomicU64::new(0)).collect(),
+            gaps: (0..services).map(|_| [0, 0].map(AtomicU64::new)).collect(),
+        }
+    }
+
+    /// Notes that a heartbeat is on the wire for the first time.
+    pub fn record(&self, service: usize, now: u64) {
+        let before = self.latest(service);
+        if before != 0 && now - before >= MIN_GAP {
+            let [from, until] = &self.gaps[service];
+            from.store(before, Relaxed);
+            until.store(now, Relaxed);
+        }
+        self.latest[service].store(now, Release);
+    }
+
+    /// Returns the time of a service's latest heartbeat; 0 before the first.
+    pub fn latest(&self, service: usize) -> u64 {
+        self.latest[service].load(Acquire)
+    }
+
+    /// Returns the greatest age that a service's latest heartbeat had between two times. Routine
+    /// pauses that are over do not count.
+    pub fn longest_silence(&self, service: usize, [from, until]: [u64; 2]) -> u64 {
+        let current = until.saturating_sub(self.latest(service));
+        let [begin, end] = self.gaps[service].each_ref().map(|at| at.load(Relaxed));
+        if end < from {
+            return current;
+        }
+        current.max(end.min(until).saturating_sub(begin))
+    }
+}
