@@ -49,7 +49,7 @@ struct Plan {
     /// Whether faults are made, in place of measuring what things cost.
     reliability: bool,
     is_quick: bool,
-    /// Whether `production` runs without Prometheus, Alertmanager and the browser.
+    /// Whether `production` and `heartbeats` run without Prometheus, Alertmanager and the browser.
     is_alone: bool,
 }
 
@@ -58,7 +58,7 @@ const USAGE: &str = "usage: bench [--quick] [--targets N[,N…]] [--only PART[,P
        bench [--targets N] --only shapes [--shapes NAME[,NAME…]]
        bench [--targets N] [--rounds N] --alone    (production without Prometheus, Alertmanager and the browser)
        bench --reliability
-parts: rate, peers, production (which includes labels and routes), labels, routes, shapes, archive, start, rtt, requests";
+parts: rate, peers, production (which includes heartbeats, labels and routes), heartbeats, labels, routes, shapes, archive, start, rtt, requests";
 
 impl Plan {
     fn from_arguments(mut arguments: impl Iterator<Item = String>) -> Result<Self, String> {
@@ -171,8 +171,9 @@ fn progress(what: &str, targets: u32) {
 type Part = (&'static str, bool, fn(&Plan));
 
 /// The parts that add nothing to the plot, in the order in which they run.
-const PARTS: [Part; 8] = [
+const PARTS: [Part; 9] = [
     ("production", true, production::run),
+    ("heartbeats", true, production::heartbeats::run),
     ("labels", true, production::labels::run),
     ("routes", false, production::routes::run),
     ("shapes", true, shapes::run),
@@ -200,7 +201,7 @@ fn parts(names: &str) -> Result<Vec<String>, String> {
             return Err(format!("error: there is no part {name}\n{USAGE}"));
         }
         if name == "production" {
-            parts.extend(["labels".into(), "routes".into()]);
+            parts.extend(["heartbeats", "labels", "routes"].map(Into::into));
         }
         parts.push(name.into());
     }

@@ -2,6 +2,7 @@
 //! replacing hosts. Prometheus and Alertmanager run with the shipped files, and a browser has the page open. Then a site dies.
 
 mod changes;
+pub mod heartbeats;
 pub mod hosts;
 pub mod inventory;
 pub mod labels;
@@ -11,6 +12,7 @@ pub mod routes;
 mod setup;
 
 use std::{
+    path::Path,
     thread,
     time::{Duration, Instant, SystemTime},
 };
@@ -20,6 +22,7 @@ use heartprobe_tests::{
     daemon::{Daemon, folder},
     net::Net,
     privilege,
+    process::Process,
     prometheus::alertmanager,
     repository,
 };
@@ -60,16 +63,8 @@ const POLL: Duration = Duration::from_millis(500);
 
 /// Measures the largest size, and prints the table and the aims.
 pub fn run(plan: &Plan) {
-    let peers = [
-        "prometheus",
-        "prometheus-alertmanager",
-        "chromium",
-        "chromedriver",
-    ];
-    if plan.is_alone {
-        println!("The monitor runs without Prometheus, Alertmanager and the browser.\n");
-    } else if let Err(missing) = privilege::check(&peers) {
-        return println!("Production: not measured: {missing}\n");
+    if !has_peers(plan, "Production") {
+        return;
     }
     let inventory = Inventory::of(plan);
     println!(
@@ -109,6 +104,35 @@ pub fn run(plan: &Plan) {
     }
 }
 
+/// Returns whether the programs around the monitor are installed or not needed, and says if not.
+fn has_peers(plan: &Plan, part: &str) -> bool {
+    let peers = [
+        "prometheus",
+        "prometheus-alertmanager",
+        "chromium",
+        "chromedriver",
+    ];
+    if plan.is_alone {
+        println!("The monitor runs without Prometheus, Alertmanager and the browser.\n");
+    } else if let Err(missing) = privilege::check(&peers) {
+        println!("{part}: not measured: {missing}\n");
+        return false;
+    }
+    true
+}
+
+fn start_alertmanager(net: &Net, data: &Path) -> Process {
+    let routes = repository("deploy/alertmanager/alertmanager.yml");
+    alertmanager(&net.monitor, &routes, data)
+}
+
+fn start_browser(net: &Net) -> Browser<'_> {
+    // The browser takes half a core to draw the map, which Prometheus would lack for the scrape.
+    let browser = with_priority(-PRIORITY, || Browser::start(&net.monitor));
+    browser.open(&format!("http://{}/", Daemon::web()));
+    browser
+}
+
 fn measure(
     net: &Net,
     hosts: &mut Hosts,
@@ -118,15 +142,9 @@ fn measure(
     is_alone: bool,
 ) -> Round {
     let (lists, data) = (folder(), folder());
-    let routes = repository("deploy/alertmanager/alertmanager.yml");
-    let _alertmanager = (!is_alone).then(|| alertmanager(&net.monitor, &routes, data.path()));
+    let _alertmanager = (!is_alone).then(|| start_alertmanager(net, data.path()));
     let mut setup = Setup::start(net, inventory, lists.path(), is_alone);
-    // The browser takes half a core to draw the map, which Prometheus would lack for the scrape.
-    let _browser = (!is_alone).then(|| {
-        let browser = with_priority(-PRIORITY, || Browser::start(&net.monitor));
-        browser.open(&format!("http://{}/", Daemon::web()));
-        browser
-    });
+    let _browser = (!is_alone).then(|| start_browser(net));
     thread::sleep(SETTLE);
 
     let began = SystemTime::now();

@@ -1,6 +1,5 @@
 //! Raises one dimension of a fleet tenfold at a time, during an outage. No cost may grow faster.
 
-mod beats;
 mod lasting;
 mod outage;
 mod shape;

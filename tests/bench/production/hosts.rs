@@ -13,6 +13,7 @@ use std::{
 use heartprobe_fleet::mix;
 use heartprobe_kernel::simulate::SimulateKernel;
 use heartprobe_net::udp::{Inbox, Outbox, Socket, SocketOptions};
+use heartprobe_rig::agents::{BEAT_INTERVAL, Delivery, Transmission, delivery};
 use heartprobe_tests::net::{Net, WIRE};
 use probe_common::{
     address::Address,
@@ -40,6 +41,8 @@ const BATCH: usize = 64;
 pub struct Hosts {
     kernel: SimulateKernel,
     simulation: Simulation,
+    /// When the faults began.
+    start: Instant,
 }
 
 fn reflector() -> Reflector {
@@ -73,7 +76,11 @@ impl Hosts {
             ..Simulation::default()
         };
         kernel.set(&simulation).expect("it has the map");
-        Self { kernel, simulation }
+        Self {
+            kernel,
+            simulation,
+            start: Instant::now(),
+        }
     }
 
     /// Gives the usual fractions of hosts their faults, and answers for them during `measure`.
@@ -86,9 +93,10 @@ impl Hosts {
         let permille = [23, 0, 10, 20, 0];
         self.simulation.faulty = permille.map(|permille| self.simulation.hosts / 1_000 * permille);
         self.kernel.set(&self.simulation).expect("it has the map");
-        let stop = AtomicBool::new(false);
+        self.start = Instant::now();
+        let (start, stop) = (self.start, AtomicBool::new(false));
         thread::scope(|scope| {
-            scope.spawn(|| answer_late_hosts(net, &stop));
+            scope.spawn(|| answer_late_hosts(net, start, &stop));
             // A thread of its own, so that its panic ends the other one.
             let measured = scope.spawn(|| measure(self)).join();
             stop.store(true, Relaxed);
@@ -116,6 +124,26 @@ impl Hosts {
         self.kernel.set(simulation).expect("it has the map");
     }
 
+    /// Returns what happens to heartbeats while the first `dead` services are dead.
+    pub fn beat_faults(&self, dead: u32) -> impl Fn(Transmission) -> Delivery + use<> {
+        let (fleet, start) = (self.simulation, self.start);
+        move |beat| {
+            let (Some(number), Some(host)) = (fleet.number(beat.host), beat.host.v4()) else {
+                return Delivery::Stopped;
+            };
+            // A real agent sends at its start, so its heartbeat is not later than its first pong.
+            let is_down =
+                |at| (at..at + REBOOT.saturating_sub(BEAT_INTERVAL)).contains(&start.elapsed());
+            let reboots = fleet.role(number) == HostRole::Late
+                && reboot_time(host.into()).is_some_and(is_down);
+            if beat.service < dead || reboots {
+                Delivery::Stopped
+            } else {
+                delivery(&fleet, number, beat)
+            }
+        }
+    }
+
     /// Returns whether the host with this address answers every ping at once.
     pub fn is_healthy(&self, address: IpAddr) -> bool {
         let number = self.simulation.number(Address::from(address));
@@ -123,8 +151,14 @@ impl Hosts {
     }
 }
 
+/// Returns when a late host reboots; `None` if it is slow instead.
+fn reboot_time(host: Ipv4Addr) -> Option<Duration> {
+    let lot = mix(host.to_bits().into());
+    (lot >> 63 == 1).then(|| Duration::from_millis(lot % REBOOT_PERIOD.as_millis() as u64))
+}
+
 /// Answers for the slow and the rebooting hosts until `stop` is set.
-fn answer_late_hosts(net: &Net, stop: &AtomicBool) {
+fn answer_late_hosts(net: &Net, start: Instant, stop: &AtomicBool) {
     let options = SocketOptions {
         receive_buffer: 8 << 20,
         send_buffer: 8 << 20,
@@ -135,7 +169,7 @@ fn answer_late_hosts(net: &Net, stop: &AtomicBool) {
     let socket = net.fleet.enter(|| Socket::bind(any, &options));
     let socket = socket.expect("the namespace is ours");
     let (mut inbox, mut outbox): (Inbox, Outbox) = (Inbox::new(BATCH), Outbox::new());
-    let (start, mut delayed) = (Instant::now(), VecDeque::new());
+    let mut delayed = VecDeque::new();
     while !stop.load(Relaxed) {
         thread::sleep(PAUSE);
         let mut due = Vec::new();
@@ -146,12 +180,11 @@ fn answer_late_hosts(net: &Net, stop: &AtomicBool) {
                 let (Some(IpAddr::V4(host)), Some(pong)) = (ping.local, pong) else {
                     continue;
                 };
-                let (pong, lot) = ((ping.source, ping.local, pong), mix(host.to_bits().into()));
-                let reboot = Duration::from_millis(lot % REBOOT_PERIOD.as_millis() as u64);
-                if lot >> 63 == 0 {
-                    delayed.push_back((Instant::now() + DELAY, pong));
-                } else if !(reboot..reboot + REBOOT).contains(&start.elapsed()) {
-                    due.push(pong);
+                let pong = (ping.source, ping.local, pong);
+                match reboot_time(host) {
+                    None => delayed.push_back((Instant::now() + DELAY, pong)),
+                    Some(at) if (at..at + REBOOT).contains(&start.elapsed()) => {}
+                    Some(_) => due.push(pong),
                 }
             }
         }

@@ -1,6 +1,10 @@
 //! The hosts of the fleet by site and rack, as lists for `file_sd_configs`.
 
-use std::{fs, net::Ipv4Addr, path::Path};
+use std::{
+    fs,
+    net::{IpAddr, Ipv4Addr},
+    path::Path,
+};
 
 use heartprobe_fleet::mix;
 use serde_json::{Value, json};
@@ -29,6 +33,8 @@ const LIVE_SITE: u32 = 1;
 pub struct Inventory {
     pub hosts: u32,
     pub has_unique_label: bool,
+    /// Whether each host has the service `agent`.
+    pub has_services: bool,
 }
 
 impl Inventory {
@@ -37,6 +43,7 @@ impl Inventory {
         Self {
             hosts: plan.largest(MOST).max(2 * RACK),
             has_unique_label: false,
+            has_services: false,
         }
     }
 
@@ -72,11 +79,21 @@ impl Inventory {
         );
     }
 
-    fn list(self, site: u32, changes: u32) -> Value {
+    /// Returns the listed hosts before any change, site by site.
+    pub fn addresses(self) -> impl Iterator<Item = IpAddr> {
+        (0..self.sites()).flat_map(move |site| {
+            (0..self.size_of(site)).map(move |host| address(site, host).into())
+        })
+    }
+
+    fn size_of(self, site: u32) -> u32 {
         // The single host counts, because the fleet may be at the limit of targets.
-        let size = self
-            .site_size()
-            .min(self.hosts - 1 - site * self.site_size());
+        self.site_size()
+            .min(self.hosts - 1 - site * self.site_size())
+    }
+
+    fn list(self, site: u32, changes: u32) -> Value {
+        let size = self.size_of(site);
         let target = |host: u32| {
             let (turn, place) = (host % REPLACED, host / REPLACED);
             let replacement = size + turn * size.div_ceil(REPLACED) + place;

@@ -103,9 +103,14 @@ pub fn with_priority<T>(priority: i32, start: impl FnOnce() -> T) -> T {
 }
 
 /// Returns the monitor's configuration. More groups can be appended.
-fn config(lists: &Path) -> String {
+fn config(lists: &Path, has_services: bool) -> String {
+    let services = if has_services {
+        "services: [agent], "
+    } else {
+        ""
+    };
     format!(
-        "topology: [site, row, rack]\ngroups:\n- {{name: fleet, file_sd_configs: [{{files: ['{}/*.json']}}]}}\n\
+        "topology: [site, row, rack]\ngroups:\n- {{name: fleet, {services}file_sd_configs: [{{files: ['{}/*.json']}}]}}\n\
          - {{name: single, targets: [{SINGLE_HOST}]}}\n",
         lists.display()
     )
@@ -114,14 +119,15 @@ fn config(lists: &Path) -> String {
 /// Reloads with one more group. It is empty, because the fleet may be at the limit of targets.
 pub fn add_group(daemon: &Daemon<'_>, lists: &Path) {
     let group = "- {name: added, file_sd_configs: [{files: ['added-*.json']}]}\n";
-    daemon.configure(&(config(lists) + group));
+    daemon.configure(&(config(lists, false) + group));
     daemon.reload_and_wait();
 }
 
 /// Writes the lists, starts a monitor, and waits until every host has a verdict.
 pub fn start_monitor<'a>(net: &'a Net, inventory: Inventory, lists: &Path) -> Daemon<'a> {
     inventory.write(lists, 0);
-    let daemon = with_priority(PRIORITY, || Daemon::run(&net.monitor, &config(lists)));
+    let config = config(lists, inventory.has_services);
+    let daemon = with_priority(PRIORITY, || Daemon::run(&net.monitor, &config));
     let is_judged = || {
         let targets = &daemon.json("summary")["groups"][0]["targets"];
         (targets["pending"].is_null() && !targets["dead"].is_null()).then_some(())

@@ -3,10 +3,6 @@
 use std::{
     collections::BTreeMap,
     path::Path,
-    sync::{
-        Arc,
-        atomic::{AtomicU32, Ordering::Relaxed},
-    },
     thread,
     time::{Duration, Instant},
 };
@@ -14,10 +10,11 @@ use std::{
 use heartprobe_rig::usage;
 use heartprobe_tests::daemon::{Daemon, folder};
 
-use super::{beats, shape::Shape};
+use super::shape::Shape;
 use crate::{
     fleet::{Fleet, MOST},
     production::{
+        heartbeats::start_agents,
         hosts::Hosts,
         inventory::Inventory,
         phase::{cpu_outside_probers, threads},
@@ -122,16 +119,21 @@ pub fn during_outage<T>(shape: Shape, measure: impl FnOnce(&Daemon<'_>, &Path) -
     let sites = Inventory {
         hosts: MOST / 2,
         has_unique_label: false,
+        has_services: false,
     };
     let mut hosts = Hosts::attach(&fleet.net, sites);
     shape.write_lists(lists.path(), 0);
     let daemon = Daemon::run(&fleet.net.monitor, &shape.config(lists.path()));
-    let first_alive = Arc::new(AtomicU32::new(0));
-    let _beats = (shape.services > 0).then(|| beats::start(&fleet.net, shape, first_alive.clone()));
+    let agents = (shape.services > 0).then(|| {
+        let addresses = (0..shape.hosts).map(|host| shape.address(host, 0).into());
+        start_agents(&fleet.net, &addresses.collect::<Vec<_>>(), shape.services)
+    });
     let up = until_judged(&daemon, "pending", &[("up", shape.hosts)]);
     assert!(up.is_some(), "not all hosts are up\n{}", daemon.log());
     hosts.kill_first_site(&fleet.net);
-    first_alive.store(shape.dying, Relaxed);
+    if let Some(agents) = &agents {
+        agents.set_faults(hosts.beat_faults(shape.dying * shape.services));
+    }
     measure(&daemon, lists.path())
 }
 

@@ -2,6 +2,7 @@
 
 use std::{fmt, fs, net::Ipv4Addr, ops::Range, path::Path, time::Duration};
 
+use heartprobe_rig::agents::service_name;
 use serde_json::{Value, json};
 
 use crate::production::inventory::{FIRST_ADDRESS, SITE_ADDRESSES};
@@ -167,8 +168,4 @@ impl fmt::Display for Shape {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} hosts, of which {} die", self.hosts, self.dying)
     }
-}
-
-pub fn service_name(number: u32) -> String {
-    format!("service-{number}")
 }
