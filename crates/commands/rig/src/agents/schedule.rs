@@ -167,7 +167,11 @@ impl BeatSchedule {
         faults: Faults<'_>,
         send: &mut impl FnMut(usize, Address, &Packet),
     ) -> bool {
-        while let Some(batch) = self.repeats.pop_front_if(|batch| batch.due <= now) {
+        // A backlog of repeats must not hold up new heartbeats, or the acks that would end it.
+        for _ in 0..REPEATS {
+            let Some(batch) = self.repeats.pop_front_if(|batch| batch.due <= now) else {
+                break;
+            };
             self.send_batch(batch.turns, batch.repeat, now, faults, send);
         }
         let elapsed = u128::from(now - *self.start.get_or_insert(now));
@@ -175,7 +179,7 @@ impl BeatSchedule {
         let turns = self.next_turn..due.min(self.next_turn + MAX_BATCH);
         self.next_turn = turns.end;
         self.send_batch(turns, 0, now, faults, send);
-        self.next_turn < due
+        self.next_turn < due || self.repeats.front().is_some_and(|batch| batch.due <= now)
     }
 
     fn send_batch(
