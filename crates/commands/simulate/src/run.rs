@@ -218,6 +218,7 @@ impl<'a> RunningSimulation<'a> {
                 {
                     missed_before = Some(now.unaccounted());
                     self.simulation.begin = begin;
+                    judge.services.heard_since = begin;
                     self.apply_faults(false)?;
                 }
             }
@@ -231,7 +232,7 @@ impl<'a> RunningSimulation<'a> {
                 .filter(is_counted)
                 .map_or(0, |before| now.lost_since(before));
             progress.print(&now, settled, lost, &judge)?;
-            // An ack that a restart has cost is missed only when the next heartbeat is due.
+            // An ack that a start has cost is missed only when the next heartbeat is due.
             if judge.settled.is_none() || at < judge.services.heard_since + nanos(BEAT_INTERVAL) {
                 beats_at_start = now.beats;
             }

@@ -21,7 +21,7 @@ pub struct ServiceTruth {
     pub per_host: u32,
     /// Their heartbeats.
     pub log: Arc<BeatLog>,
-    /// Earlier heartbeats may have been missed, because a monitor was started again.
+    /// Earlier heartbeats may have been missed or heard only as repeats: a monitor was starting.
     pub heard_since: u64,
 }
 
