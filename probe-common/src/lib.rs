@@ -8,7 +8,7 @@
 //! | building frames | [`ping`], [`headers`], [`icmp`], [`checksum`], [`ports`] |
 //! | handling received packets | [`reflect`], [`pong`], [`beat`], [`limit`] |
 //! | the state of each target | [`row`], [`clock`], [`host`], [`address`], [`index`] |
-//! | the layout of the BPF maps | [`maps`], [`pages`], [`batch`] |
+//! | the layout of the BPF maps | [`maps`], [`pages`], [`directory`], [`batch`] |
 //! | a simulated fleet | [`simulation`] |
 #![no_std]
 // Only `word` has unsafe code, and only for BPF.
@@ -24,6 +24,7 @@ pub mod beat;
 mod beat_fate;
 pub mod checksum;
 pub mod clock;
+pub mod directory;
 pub mod headers;
 pub mod host;
 pub mod icmp;

@@ -43,7 +43,7 @@ pub const PAGE_GROUPS: u32 = 1 << 8;
 /// The maximum number of pages of histograms.
 pub const GROUP_PAGES: u32 = 1 << 8;
 
-/// The directory of services consists of hash maps. Each has the services whose numbers are below
+/// The directory of services consists of hash tables. Each has the services whose numbers are below
 /// its bound, and not below the bound before. The bounds grow fast, because a lookup tries one map
 /// after the other.
 pub const DIRECTORY_BOUNDS: [u32; 4] = [1 << 12, 1 << 16, 1 << 20, 1 << 21];

@@ -38,8 +38,9 @@ pub fn acknowledge(
     datagram: &Datagram,
     (beat, key): (&Beat, &Key),
     (row, _, check): maps::Entry,
+    now: u64,
 ) -> Result<u16, Foreign> {
-    let (permit, now) = (check.ack_permit().ok_or(Foreign)?, maps::now());
+    let permit = check.ack_permit().ok_or(Foreign)?;
     if !maps::may_ack(now) || !beat.is_routine(row, permit, now) {
         return Err(Foreign);
     }

@@ -4,7 +4,7 @@
 use core::arch::asm;
 
 use aya_ebpf::{
-    bindings::{BPF_F_MMAPABLE, BPF_F_NO_PREALLOC},
+    bindings::{BPF_F_INNER_MAP, BPF_F_MMAPABLE},
     btf_maps::{self, ArrayOfMaps},
     helpers::{bpf_get_smp_processor_id, bpf_ktime_get_ns},
     macros::{btf_map, map},
@@ -15,7 +15,9 @@ use probe_common::{
     batch::Batch,
     beat::BeatFate,
     clock::HostClock,
+    directory::{self, Bucket, BucketWords, DirectoryKey},
     host::HostCheck,
+    index::RowIndex,
     limit::{Limit, SOURCE_LIMITS, source_limit},
     maps::{Fate, Histogram, Hop, ProbePolicy, Reflection, Reflector, Settings},
     pages::{
@@ -78,7 +80,8 @@ pub static LIMIT: PerCpuArray<Limit> = PerCpuArray::with_max_entries(1, 0);
 /// The row number of each service, keyed by host identity and service identity.
 #[btf_map]
 static SERVICES: ArrayOfMaps<DirectoryMap, { DIRECTORY_BOUNDS.len() }> = ArrayOfMaps::new();
-type DirectoryMap = btf_maps::HashMap<[u64; 2], u32, 1, { BPF_F_NO_PREALLOC as usize }>;
+type DirectoryMap =
+    btf_maps::Array<BucketWords, 1, { (BPF_F_MMAPABLE | BPF_F_INNER_MAP) as usize }>;
 
 /// Round-trip times by group, in pages.
 #[btf_map]
@@ -135,17 +138,26 @@ pub fn row(number: u32) -> Option<Entry> {
     ))
 }
 
-/// Returns the entry of a service, if this monitor knows it.
+/// Returns the entry of a service, if this monitor knows it. The caller must compare the row's
+/// identity.
 #[inline(always)]
 pub fn service(identity: &[u64; 2]) -> Option<Entry> {
-    // The last part that exists usually has most services.
-    let number = (0..DIRECTORY_BOUNDS.len() as u32)
-        .rev()
-        .filter_map(|part| SERVICES.get(part))
-        // SAFETY: the value is copied at once. If user space replaces it meanwhile, the caller
-        // notices, because each row holds its service's identity.
-        .find_map(|part| unsafe { part.get(identity) }.copied())?;
-    row(number)
+    let key = DirectoryKey::of(*identity);
+    // The largest parts come first, because they have most services if they exist.
+    const { assert!(DIRECTORY_BOUNDS.len() == 4) };
+    let number = find_in::<2>(key)
+        .or_else(|| find_in::<3>(key))
+        .or_else(|| find_in::<1>(key))
+        .or_else(|| find_in::<0>(key))?;
+    row(number.0)
+}
+
+#[inline(always)]
+fn find_in<const PART: usize>(key: DirectoryKey) -> Option<RowIndex> {
+    let number = key.bucket(const { directory::buckets(PART) });
+    let bucket = SERVICES.get_value_ptr_mut(PART as u32, &number)?;
+    // SAFETY: a bucket consists of these words, as atomics. Parts are never removed.
+    unsafe { &*bucket.cast::<Bucket>() }.get(key)
 }
 
 /// Returns whether the daemon has renewed its [`LEASE`] in time.

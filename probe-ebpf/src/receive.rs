@@ -166,19 +166,21 @@ fn beat(
         Ok(verified) => verified,
         Err(fate) => return maps::limited(MessageFate::Beat(fate)),
     };
+    // Reading the clock waits for all earlier loads, so it must not stand between two cache misses.
+    let now = maps::now();
     let entry @ (row, source, check) = maps::service(&beat.identity()).ok_or(Foreign)?;
     // Only the daemon notes which key a sender uses.
     if !check.admits_beats_by(key) {
         return Err(Foreign);
     }
     if beat.is_for_daemon() {
-        return ack::acknowledge(frame, datagram, (&beat, key), entry).map(MessageFate::Acked);
+        return ack::acknowledge(frame, datagram, (&beat, key), entry, now).map(MessageFate::Acked);
     }
     // Only the daemon knows the other monitors, which may relay beats.
     if !source.admits_beats_from(datagram.source.0) {
         return Err(Foreign);
     }
-    match beat.apply(row, maps::now()) {
+    match beat.apply(row, now) {
         Ok(BeatFate::Stranger) | Err(_) => Err(Foreign),
         Ok(fate) => Ok(MessageFate::Beat(fate)),
     }

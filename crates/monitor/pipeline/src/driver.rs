@@ -194,10 +194,7 @@ impl Driver {
                 match change {
                     DirectoryChange::Remove(identity) => directory.remove_service(identity),
                     DirectoryChange::Insert(identity, row) => {
-                        if let Err(error) = directory.insert_service(identity, row) {
-                            // The sockets receive the service's beats instead.
-                            tracing::warn!("cannot pass a service to the kernel: {error}");
-                        }
+                        directory.insert_service(identity, row);
                     }
                 }
             }

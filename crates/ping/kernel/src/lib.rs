@@ -12,6 +12,7 @@
 mod ack_lease;
 mod attach;
 pub mod check;
+mod directory;
 mod filter;
 mod hops;
 mod link;

@@ -12,30 +12,27 @@ use std::{
 
 use aya::{
     Ebpf,
-    maps::{Array, HashMap, IterableMap as _, MapData, MapError, PerCpuArray, PerCpuValues},
+    maps::{Array, IterableMap as _, MapData, PerCpuArray, PerCpuValues},
 };
 use heartprobe_rows::table::Table;
 use probe_common::{
+    directory::DirectoryKey,
     index::RowIndex,
     maps::Histogram,
     pages::{DIRECTORY_BOUNDS, PAGE_GROUPS, PAGE_ROWS, TablePageWords},
 };
 
 use super::{
+    directory::DirectoryPart,
     load::{self, LoadError},
     maps::{self, MapValue},
-    syscall,
+    syscall::{self, BPF_F_MMAPABLE},
 };
-
-/// Flags of linux/bpf.h.
-const BPF_F_NO_PREALLOC: u32 = 1;
-const BPF_F_MMAPABLE: u32 = 1 << 10;
 
 /// How many pages are added concurrently. The kernel waits for an RCU grace period for each.
 const SIDE_BY_SIDE: usize = 32;
 
 type HistogramPage = PerCpuArray<MapData, MapValue<Histogram>>;
-type DirectoryPart = HashMap<MapData, [u64; 2], u32>;
 
 /// How many numbers a fleet uses.
 #[derive(Clone, Copy, Debug, Default)]
@@ -128,40 +125,37 @@ impl Pages {
     fn add_directory(&self, services: u32) -> anyhow::Result<()> {
         // The prober takes this lock, too, so it is not held while the kernel works.
         let known = lock(&self.directory).len();
-        for (number, end) in DIRECTORY_BOUNDS.into_iter().enumerate().skip(known) {
+        for number in known..DIRECTORY_BOUNDS.len() {
             let start = number
                 .checked_sub(1)
                 .map_or(0, |last| DIRECTORY_BOUNDS[last]);
             if services <= start {
                 break;
             }
-            let part = DirectoryPart::create(end - start, BPF_F_NO_PREALLOC)?;
-            insert(&self.services, number as u32, part.map().fd().as_fd())?;
+            let part = DirectoryPart::create(self.services.as_fd(), number)?;
             lock(&self.directory).push(part);
         }
         Ok(())
     }
 
-    /// Assigns beats with this identity to the row of a service.
-    pub fn insert_service(&self, identity: [u64; 2], row: RowIndex) -> Result<(), MapError> {
-        let service = row.0 - self.first_service;
-        let own = DIRECTORY_BOUNDS.partition_point(|&end| end <= service);
-        for (number, part) in lock(&self.directory).iter_mut().enumerate() {
-            if number == own {
-                part.insert(identity, row.0, 0)?;
-            } else {
-                // Another service may have had the identity. Usually none had, and this fails.
-                let _ = part.remove(&identity);
-            }
-        }
-        Ok(())
+    /// Assigns beats with this identity to the row of a service. Returns `None` if the directory
+    /// has no place for it, so that the sockets receive them.
+    pub fn insert_service(&self, identity: [u64; 2], row: RowIndex) -> Option<()> {
+        // Another service may have had the identity.
+        self.remove_service(identity);
+        let (key, service) = (DirectoryKey::of(identity), row.0 - self.first_service);
+        let part = DIRECTORY_BOUNDS.partition_point(|&end| end <= service);
+        lock(&self.directory)
+            .get(part)?
+            .bucket(key)
+            .insert(key, row)
     }
 
     /// Leaves beats with this identity to the daemon.
     pub fn remove_service(&self, identity: [u64; 2]) {
-        for part in lock(&self.directory).iter_mut() {
-            // It fails for each part that does not have the identity.
-            let _ = part.remove(&identity);
+        let key = DirectoryKey::of(identity);
+        for part in lock(&self.directory).iter() {
+            part.bucket(key).remove(key);
         }
     }
 

@@ -7,6 +7,10 @@ use std::{
 
 use probe_common::batch::LIVE_MARK;
 
+/// Flags of maps, from linux/bpf.h. The second lets the arrays in one map of maps differ in size.
+pub(super) const BPF_F_MMAPABLE: u32 = 1 << 10;
+pub(super) const BPF_F_INNER_MAP: u32 = 1 << 12;
+
 /// Executes a command with its part of `union bpf_attr`; the kernel treats missing fields as zero. A pointer among the attributes
 /// must be valid during the call, for the length that the attributes say.
 pub(super) fn bpf<A>(command: libc::c_int, attributes: &mut A) -> io::Result<libc::c_int> {
