@@ -4,7 +4,7 @@ use std::thread;
 
 use anyhow::Context as _;
 use heartprobe_config::TransmitConfig;
-use heartprobe_fleet::{Class, Fleet};
+use heartprobe_fleet::Fleet;
 use heartprobe_os::threads;
 use probe_common::ports::MOST_PROBERS;
 
@@ -57,13 +57,24 @@ impl Scale {
     }
 }
 
+/// Returns the fleet's pings a second, or 0 if further probers could take less than a tenth of
+/// them. The first prober keeps all hosts with services.
+fn rate_to_share(fleet: &Fleet) -> f64 {
+    let (mut all, mut movable) = (0.0, 0.0);
+    for class in fleet.iter().map(|(_, target)| fleet.class_of(target)) {
+        all += class.ping_rate();
+        if class.services.is_empty() {
+            movable += class.ping_rate();
+        }
+    }
+    if 10.0 * movable < all { 0.0 } else { all }
+}
+
 /// Returns how many probers the first fleet gets. A large one would fall behind while they are added one by one.
 pub fn first_probers(transmit: &TransmitConfig, fleet: &Fleet) -> u8 {
     transmit.probers.unwrap_or_else(|| {
-        let classes = fleet.iter().map(|(_, target)| fleet.class_of(target));
-        let rate: f64 = classes.map(Class::ping_rate).sum();
         let cpus = thread::available_parallelism().map_or(1, usize::from);
-        let wanted = (rate / RATE_OF_ONE).ceil() as usize;
+        let wanted = (rate_to_share(fleet) / RATE_OF_ONE).ceil() as usize;
         wanted.min(cpus).clamp(1, MOST_PROBERS.into()) as u8
     })
 }
@@ -104,7 +115,14 @@ impl Daemon {
             BUSY.. => self.scale.busy_checks + 1,
             _ => 0,
         };
-        if self.scale.busy_checks < BUSY_CHECKS || !self.scale.allows_more_than(probers) {
+        if self.scale.busy_checks < BUSY_CHECKS {
+            return Ok(());
+        }
+        if rate_to_share(&self.fleet) == 0.0 {
+            self.scale.busy_checks = 0;
+            return Ok(());
+        }
+        if !self.scale.allows_more_than(probers) {
             return Ok(());
         }
         if let Err(error) = self.monitor.add_prober() {
