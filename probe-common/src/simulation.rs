@@ -4,6 +4,13 @@
 
 use crate::{address::Address, stamp::STAMP_SEQ};
 
+/// The UDP port of all simulated agents. It is below the ephemeral ports, so no other socket has it.
+pub const AGENT_PORT: u16 = 14_863;
+
+/// An answer to a simulated agent: two words for the source address, two for the destination, and
+/// the message.
+pub type AgentAnswer = [u64; 12];
+
 /// The behaviour of a simulated host.
 #[repr(u32)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

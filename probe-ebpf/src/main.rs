@@ -174,6 +174,7 @@ pub fn simulate(ctx: XdpContext) -> u32 {
                 Reply::None => xdp_action::XDP_DROP,
             }
         }
+        Err(Foreign) if simulate::take_answer(&Frame::from(&ctx)).is_ok() => xdp_action::XDP_DROP,
         Err(Foreign) => xdp_action::XDP_PASS,
     }
 }

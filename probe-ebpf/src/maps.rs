@@ -8,7 +8,7 @@ use aya_ebpf::{
     btf_maps::{self, ArrayOfMaps},
     helpers::{bpf_get_smp_processor_id, bpf_ktime_get_ns},
     macros::{btf_map, map},
-    maps::{Array, LpmTrie, PerCpuArray, lpm_trie},
+    maps::{Array, LpmTrie, PerCpuArray, RingBuf, lpm_trie},
 };
 use probe_common::{
     address::Address,
@@ -115,6 +115,10 @@ pub static SIMULATION: Array<Simulation> = Array::with_max_entries(1, 0);
 /// The simulated fleet's counters, indexed by [`Reply`].
 #[map]
 pub static REPLIES: PerCpuArray<u64> = PerCpuArray::with_max_entries(Reply::ALL.len() as u32, 0);
+
+/// The answers to the simulated agents.
+#[map]
+pub static ANSWERS: RingBuf = RingBuf::with_byte_size(1, 0);
 
 /// What the table holds for one target.
 pub type Entry = (&'static Row, &'static HostClock, &'static HostCheck);

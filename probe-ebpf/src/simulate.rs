@@ -1,21 +1,48 @@
 //! XDP on the link to a simulated fleet: answers for each host according to its role.
 
+use aya_ebpf::bindings::BPF_RB_NO_WAKEUP;
 use probe_common::{
     address::Address,
     checksum::UDP_HEADER,
     icmp,
     maps::{ProbeKind, Reflection},
-    simulation::Reply,
+    simulation::{AGENT_PORT, AgentAnswer, Reply},
+    wire::BEAT_PORT,
 };
 
 use crate::{
     frame::{Datagram, Foreign, Frame, IpVersion, StampDatagram},
-    maps::{self, REFLECTOR, SIMULATION},
+    maps::{self, ANSWERS, REFLECTOR, SIMULATION},
     reflect,
 };
 
 /// The offset of the message's sequence number from the UDP header.
 const SEQUENCE: usize = UDP_HEADER + 12;
+
+/// The agents' socket gets one of this many answers, so that the kernel checks their headers.
+const SAMPLED_ANSWERS: u64 = 16;
+
+/// Copies a monitor's answer to an agent into the ring, which costs less than the network stack.
+#[inline(always)]
+pub fn take_answer(frame: &Frame) -> Result<(), Foreign> {
+    let datagram = Datagram::parse(frame)?;
+    let ((Address(from), BEAT_PORT), (Address(to), AGENT_PORT)) =
+        (datagram.source, datagram.destination)
+    else {
+        return Err(Foreign);
+    };
+    let words @ [.., tag] = datagram.packet()?.0;
+    if tag.is_multiple_of(SAMPLED_ANSWERS) {
+        return Err(Foreign);
+    }
+    let mut entry = ANSWERS.reserve::<AgentAnswer>(0).ok_or(Foreign)?;
+    entry.write([
+        from[0], from[1], to[0], to[1], words[0], words[1], words[2], words[3], words[4], words[5],
+        words[6], tag,
+    ]);
+    entry.submit(BPF_RB_NO_WAKEUP.into());
+    Ok(())
+}
 
 /// Rewrites a ping to a simulated host into its reply, in place, unless the host drops or delays
 /// it. Other traffic, such as neighbour discovery, passes to the network stack.

@@ -11,7 +11,7 @@ use std::{
 };
 
 use heartprobe_rig::{
-    agents::{Agents, BeatLink},
+    agents::{Agents, AnswerRing, BeatLink},
     metrics,
 };
 use heartprobe_tests::{
@@ -58,6 +58,8 @@ pub fn run(plan: &Plan) {
     );
     progress("a fleet without services", plain.hosts);
     let pings = with_fleet(plain, |net, _| {
+        // The agents' link does the same.
+        let _ = net.monitor.enter(|| heartprobe_rig::fleet::moderate(WIRE));
         with_monitor(net, plain, plan, |setup| Footprint::measure(setup, None))
     });
     progress("a fleet with services", plain.hosts);
@@ -66,7 +68,12 @@ pub fn run(plan: &Plan) {
         ..plain
     };
     let aims = with_fleet(inventory, |net, hosts| {
-        let agents = start_agents(net, &inventory.addresses().collect::<Vec<_>>(), 1);
+        let agents = start_agents(
+            net,
+            hosts.answers(),
+            &inventory.addresses().collect::<Vec<_>>(),
+            1,
+        );
         agents.set_faults(hosts.beat_faults(0));
         with_monitor(net, inventory, plan, |setup| {
             let mut aims = measure(setup, hosts, &agents, inventory, &pings);
@@ -102,11 +109,11 @@ fn with_monitor<T>(
 }
 
 /// Starts so many services on each of these hosts.
-pub fn start_agents(net: &Net, hosts: &[IpAddr], services: u32) -> Agents {
+pub fn start_agents(net: &Net, ring: AnswerRing, hosts: &[IpAddr], services: u32) -> Agents {
     let fleet = net.fleet.shared();
     let link = BeatLink::open(fleet, WIRE, net.monitor.shared(), MONITOR);
     let links = vec![link.expect("the queues are free")];
-    Agents::start(fleet, links, hosts, services).expect("the namespace is ours")
+    Agents::start(fleet, links, ring, hosts, services).expect("the namespace is ours")
 }
 
 fn measure(

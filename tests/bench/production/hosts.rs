@@ -13,7 +13,7 @@ use std::{
 use heartprobe_fleet::mix;
 use heartprobe_kernel::simulate::SimulateKernel;
 use heartprobe_net::udp::{Inbox, Outbox, Socket, SocketOptions};
-use heartprobe_rig::agents::{BEAT_INTERVAL, Delivery, Transmission, delivery};
+use heartprobe_rig::agents::{AnswerRing, BEAT_INTERVAL, Delivery, Transmission, delivery};
 use heartprobe_tests::net::{Net, WIRE};
 use probe_common::{
     address::Address,
@@ -54,6 +54,11 @@ fn reflector() -> Reflector {
 }
 
 impl Hosts {
+    /// Returns the answers to agents that the XDP program takes.
+    pub fn answers(&self) -> AnswerRing {
+        Box::new(self.kernel.answers().expect("it has the ring"))
+    }
+
     /// Attaches the XDP program. All hosts answer at first.
     pub fn attach(net: &Net, inventory: Inventory) -> Self {
         let mut kernel = SimulateKernel::load().expect("the program loads");

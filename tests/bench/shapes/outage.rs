@@ -126,7 +126,12 @@ pub fn during_outage<T>(shape: Shape, measure: impl FnOnce(&Daemon<'_>, &Path) -
     let daemon = Daemon::run(&fleet.net.monitor, &shape.config(lists.path()));
     let agents = (shape.services > 0).then(|| {
         let addresses = (0..shape.hosts).map(|host| shape.address(host, 0).into());
-        start_agents(&fleet.net, &addresses.collect::<Vec<_>>(), shape.services)
+        start_agents(
+            &fleet.net,
+            hosts.answers(),
+            &addresses.collect::<Vec<_>>(),
+            shape.services,
+        )
     });
     let up = until_judged(&daemon, "pending", &[("up", shape.hosts)]);
     assert!(up.is_some(), "not all hosts are up\n{}", daemon.log());

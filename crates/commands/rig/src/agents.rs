@@ -20,7 +20,7 @@ use probe_common::simulation::{HostRole, Simulation};
 
 use self::{link::AckSocket, schedule::BeatSchedule};
 pub use self::{
-    link::BeatLink,
+    link::{AnswerRing, BeatLink},
     log::BeatLog,
     schedule::{AgentCounts, BEAT_INTERVAL, Delivery, Transmission},
 };
@@ -77,10 +77,11 @@ impl Agents {
     pub fn start(
         fleet: &Namespace,
         mut links: Vec<BeatLink>,
+        ring: AnswerRing,
         hosts: &[IpAddr],
         services: u32,
     ) -> io::Result<Self> {
-        let mut acks = fleet.enter(|| AckSocket::open(hosts[0].is_ipv6()))?;
+        let mut acks = fleet.enter(|| AckSocket::open(hosts[0].is_ipv6(), ring))?;
         let monitors = links.iter().map(BeatLink::monitor).collect();
         let mut schedule = BeatSchedule::new(hosts, services, monitors);
         let log = schedule.log();

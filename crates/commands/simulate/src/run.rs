@@ -149,7 +149,7 @@ impl<'a> RunningSimulation<'a> {
         }
         let agents = plan
             .services
-            .start(plan.fleet, &plan.simulation, monitors, fleet)?;
+            .start(plan.fleet, &plan.simulation, &kernel, monitors, fleet)?;
         let (monitors, key) = start_monitors(plan, monitors)?;
         Ok(Self {
             plan,

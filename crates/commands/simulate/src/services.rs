@@ -3,6 +3,7 @@
 use std::fmt;
 
 use anyhow::Context as _;
+use heartprobe_kernel::simulate::SimulateKernel;
 use heartprobe_net::namespace::Namespace;
 use heartprobe_rig::agents::{
     AgentCounts, Agents, BeatLink, Delivery, Transmission, delivery, service_name,
@@ -35,6 +36,7 @@ impl ServicePlan {
         self,
         fleet: SimulatedFleet,
         simulation: &Simulation,
+        kernel: &SimulateKernel,
         monitors: &[Namespace],
         namespace: &Namespace,
     ) -> anyhow::Result<Option<Agents>> {
@@ -50,7 +52,13 @@ impl ServicePlan {
         let hosts: Vec<_> = (0..fleet.hosts)
             .map(|host| simulation.address(host).ip())
             .collect();
-        let agents = Agents::start(namespace, links, &hosts, self.per_host);
+        let agents = Agents::start(
+            namespace,
+            links,
+            Box::new(kernel.answers()?),
+            &hosts,
+            self.per_host,
+        );
         agents.map(Some).context("starting the hosts' agents")
     }
 

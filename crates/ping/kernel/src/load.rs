@@ -120,8 +120,13 @@ fn verify(program: &mut Program) -> Result<(), ProgramError> {
 
 /// Returns a descriptor of a map. The object keeps its own, which its programs need.
 pub(super) fn map(ebpf: &Ebpf, name: &'static str) -> Result<OwnedFd, LoadError> {
-    let Some(Map::Array(map) | Map::PerCpuArray(map) | Map::ArrayOfMaps(map) | Map::LpmTrie(map)) =
-        ebpf.map(name)
+    let Some(
+        Map::Array(map)
+        | Map::PerCpuArray(map)
+        | Map::ArrayOfMaps(map)
+        | Map::LpmTrie(map)
+        | Map::RingBuf(map),
+    ) = ebpf.map(name)
     else {
         return Err(missing("map", name));
     };

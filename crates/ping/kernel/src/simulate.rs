@@ -2,10 +2,10 @@
 
 use std::os::fd::{AsFd as _, OwnedFd};
 
-use aya::maps::{Array, MapData, MapError, PerCpuArray};
+use aya::maps::{Array, Map, MapData, MapError, PerCpuArray, RingBuf};
 use probe_common::{
     maps::Reflector,
-    simulation::{Reply, Simulation},
+    simulation::{AgentAnswer, Reply, Simulation},
 };
 
 use super::{
@@ -15,24 +15,29 @@ use super::{
     maps::{self, MapValue},
 };
 
+/// The size of the ring of answers to agents. Their socket gets what does not fit.
+const ANSWER_BYTES: u32 = 1 << 19;
+
 /// The program that answers for a whole fleet, and its maps.
 pub struct SimulateKernel {
     pub(super) program: OwnedFd,
     reflector: Array<MapData, MapValue<Reflector>>,
     simulation: Array<MapData, MapValue<Simulation>>,
     replies: PerCpuArray<MapData, u64>,
+    answers: OwnedFd,
     links: Vec<ProgramLink>,
 }
 
 impl SimulateKernel {
     /// Loads the program.
     pub fn load() -> Result<Self, LoadError> {
-        let mut ebpf = load::object(&[])?;
+        let mut ebpf = load::object(&[("ANSWERS", ANSWER_BYTES)])?;
         Ok(Self {
             program: load::program(&mut ebpf, "simulate")?,
             reflector: maps::open(&ebpf, "REFLECTOR")?,
             simulation: maps::open(&ebpf, "SIMULATION")?,
             replies: maps::open(&ebpf, "REPLIES")?,
+            answers: load::map(&ebpf, "ANSWERS")?,
             links: Vec::new(),
         })
     }
@@ -53,6 +58,17 @@ impl SimulateKernel {
         let (_, link) = link::xdp(self.program.as_fd(), interface, index, XdpMode::Native)?;
         self.links.push(link);
         Ok(())
+    }
+
+    /// Returns a function that reads the next answer that the program has taken for an agent. There
+    /// must be only one reader.
+    pub fn answers(&self) -> anyhow::Result<impl FnMut() -> Option<AgentAnswer> + Send + use<>> {
+        let map = MapData::from_fd(self.answers.try_clone()?)?;
+        let mut ring = RingBuf::try_from(Map::RingBuf(map))?;
+        Ok(move || {
+            let entry = ring.next()?;
+            Some(entry.as_chunks().0.first_chunk()?.map(u64::from_ne_bytes))
+        })
     }
 
     /// Returns the number of pings by result: `[reply as usize]`.

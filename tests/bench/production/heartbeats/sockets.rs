@@ -47,7 +47,7 @@ pub fn run(plan: &Plan) {
     let _ = net.fleet.enter(|| moderate(WIRE));
     let addresses: Vec<_> = fleet::addresses(hosts).map(IpAddr::V4).collect();
     let socket = net.monitor.enter(open);
-    let agents = start_agents(net, &addresses, 1);
+    let agents = start_agents(net, Box::new(|| None), &addresses, 1);
     let bare = thread::scope(|scope| {
         let used = || cpu_time(std::process::id()).unwrap_or(f64::NAN) - Agents::cpu_time();
         let agents = &agents;

@@ -1,5 +1,5 @@
-//! Carries heartbeats and acks. Heartbeats leave as raw frames, which costs least. Acks arrive at a
-//! UDP socket, so the kernel checks their addresses and checksums as it does for a real agent.
+//! Carries heartbeats and acks. Heartbeats leave as raw frames, which costs least. The fleet's XDP
+//! program takes most acks, and the others arrive at a UDP socket, as for a real agent.
 
 use std::{
     io,
@@ -17,14 +17,15 @@ use probe_common::{
     headers,
     index::InterfaceIndex,
     ping::{IPV4, IPV6},
+    simulation::{AGENT_PORT, AgentAnswer},
     wire::{BEAT_PORT, Packet},
 };
 use rustix::thread::sched_getcpu;
 
-use crate::{fleet::WIRE, usage::cores};
-
-/// The source port of all agents. It is below the ephemeral ports, so no other socket has it.
-const AGENT_PORT: u16 = 14_863;
+use crate::{
+    fleet::{WIRE, moderate},
+    usage::cores,
+};
 
 const TTL: u8 = 64;
 
@@ -52,6 +53,8 @@ impl BeatLink {
     ) -> io::Result<Self> {
         let (index, own_mac) = index_and_mac(fleet, interface)?;
         let (_, monitor_mac) = index_and_mac(monitor, WIRE)?;
+        // As on a NIC. Without it, each heartbeat only costs a softirq of its own.
+        let _ = monitor.enter(|| moderate(WIRE));
         let open = |queue| XdpSocket::open(index, queue);
         Ok(Self {
             sockets: fleet.enter(|| (0..cores() as u32).map(open).collect())?,
@@ -130,14 +133,18 @@ fn index_and_mac(namespace: &Namespace, interface: &str) -> io::Result<(Interfac
     parse().ok_or_else(|| io::Error::other(format!("not an Ethernet link: {shown}")))
 }
 
+/// Returns the next answer that the fleet's XDP program has taken.
+pub type AnswerRing = Box<dyn FnMut() -> Option<AgentAnswer> + Send>;
+
 /// Receives the acks for all hosts.
 pub(super) struct AckSocket {
     socket: Socket,
     inbox: Inbox,
+    ring: AnswerRing,
 }
 
 impl AckSocket {
-    pub(super) fn open(is_ipv6: bool) -> io::Result<Self> {
+    pub(super) fn open(is_ipv6: bool, ring: AnswerRing) -> io::Result<Self> {
         let options = SocketOptions {
             receive_buffer: 64 << 20,
             send_buffer: 0,
@@ -152,6 +159,7 @@ impl AckSocket {
         Ok(Self {
             socket: Socket::bind(any, &options)?,
             inbox: Inbox::new(BATCH),
+            ring,
         })
     }
 
@@ -160,6 +168,14 @@ impl AckSocket {
         &mut self,
         mut take: impl FnMut(SocketAddr, Option<IpAddr>, &[u8]),
     ) -> io::Result<()> {
+        while let Some([from_high, from_low, to_high, to_low, words @ ..]) = (self.ring)() {
+            let from = SocketAddr::new(Address([from_high, from_low]).ip(), BEAT_PORT);
+            take(
+                from,
+                Some(Address([to_high, to_low]).ip()),
+                &Packet(words).to_bytes(),
+            );
+        }
         loop {
             let count = self.socket.receive(&mut self.inbox)?;
             for ack in self.inbox.datagrams() {
