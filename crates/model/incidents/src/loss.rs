@@ -89,8 +89,10 @@ fn has_ended(pings: u64) -> bool {
 #[derive(Debug, Default)]
 pub struct LossFinder {
     known: HashSet<IncidentScope>,
-    /// The hosts that the last search found.
+    /// The hosts that the last search found, sorted.
     hosts: Vec<TargetIndex>,
+    /// The hosts with fewer than [`RECENT`] pings since their window, sorted.
+    returning: Vec<TargetIndex>,
     trends: Trends,
 }
 
@@ -98,6 +100,12 @@ impl LossFinder {
     /// Sets the time of the next search, counted from any fixed moment.
     pub const fn set_time(&mut self, now: Duration) {
         self.trends.now = now;
+    }
+
+    /// Sets the hosts that have had fewer than [`RECENT`] pings since their maintenance.
+    pub fn set_returning(&mut self, hosts: Vec<TargetIndex>) {
+        self.returning = hosts;
+        self.returning.sort_unstable();
     }
 
     /// Continues with scopes that were lossy in the last run.
@@ -174,11 +182,15 @@ impl LossFinder {
                     break;
                 };
                 hosts.retain(|host| !done.contains(host));
+                let is_known = known.contains(scope(best));
+                let has_rest = is_known && self.drop_returning(&mut hosts);
                 pairs::narrow(domains, &mut hosts, &losing, threshold / 2.0);
-                let mut parts =
-                    parts::lossiest(domains, &hosts, &losing, known.contains(scope(best)));
+                let mut parts = parts::lossiest(domains, &hosts, &losing, is_known);
                 if parts.is_empty() {
                     parts.insert(best, hosts);
+                    if has_rest {
+                        tallies.forget(best);
+                    }
                 }
                 for (part, hosts) in parts {
                     // A label that reaches far beyond the lossy hosts would not be found again.
@@ -206,7 +218,19 @@ impl LossFinder {
         self.trends.noticeable = threshold / 2.0;
         self.trends.sample(samples.into_iter().chain(others));
         self.hosts = found.concat();
+        self.hosts.sort_unstable();
         found
+    }
+
+    /// Keeps hosts with short histories from joining a known scope in which they are a minority, and
+    /// returns whether there were any. They would look healthier than it, and seem to recover.
+    fn drop_returning(&self, hosts: &mut Vec<TargetIndex>) -> bool {
+        let is_returning = |host: &TargetIndex| self.returning.binary_search(host).is_ok();
+        let all = hosts.len();
+        if 2 * hosts.iter().copied().filter(is_returning).count() <= all {
+            hosts.retain(|host| !is_returning(host) || self.hosts.binary_search(host).is_ok());
+        }
+        hosts.len() < all
     }
 }
 

@@ -255,6 +255,13 @@ impl Tallies {
         Some(&self.all.get(self.positions[domain])?.1)
     }
 
+    /// Makes the remaining hosts of a known domain prove their loss like those of a new one.
+    pub fn forget(&mut self, domain: Domain) {
+        if let Some((_, tally)) = self.all.get_mut(self.positions[domain]) {
+            tally.is_known = false;
+        }
+    }
+
     /// Removes a host with its lost `pings`.
     pub fn remove(&mut self, domains: &Domains, host: TargetIndex, pings: u64) {
         let ping_rate = ping_rate(domains, host);

@@ -12,7 +12,7 @@ use heartprobe_verdicts::{
 use probe_common::index::TargetIndex;
 
 /// With fewer pings since its window, a host cannot show that it is better off than its scope.
-const MIN_PINGS: u16 = 6;
+pub const MIN_PINGS: u32 = 6;
 
 /// This monitor's own hosts that had loss or delay in a window.
 #[derive(Debug, Default)]
@@ -54,10 +54,10 @@ impl Excused {
         self.degraded = degraded.iter().copied().filter(is_in_window).collect();
     }
 
-    /// Returns the hosts whose pings say nothing yet.
-    pub fn unproven(&self, observed: &Observed) -> impl Iterator<Item = TargetIndex> {
-        self.lossy.iter().filter_map(|(&host, &then)| {
-            (recorded(observed, host).wrapping_sub(then) < MIN_PINGS).then_some(host)
+    /// Returns the hosts that have had fewer than so many `pings` since their window.
+    pub fn with_fewer(&self, pings: u32, observed: &Observed) -> impl Iterator<Item = TargetIndex> {
+        self.lossy.iter().filter_map(move |(&host, &then)| {
+            (u32::from(recorded(observed, host).wrapping_sub(then)) < pings).then_some(host)
         })
     }
 

@@ -22,7 +22,11 @@ use heartprobe_verdicts::{
 };
 use probe_common::index::TargetIndex;
 
-use super::{delays::Delays, excused::Excused, saved_paths::SavedPaths};
+use super::{
+    delays::Delays,
+    excused::{Excused, MIN_PINGS},
+    saved_paths::SavedPaths,
+};
 
 /// The pause between two searches is so many times as long as the last one took, within these limits.
 const PAUSE: u32 = 200;
@@ -286,10 +290,11 @@ impl GrayFailures {
             }
             let domains = self.zones.as_ref().unwrap_or(&domains);
             let not_pinged = self.not_pinged.get_or_insert_with(|| not_pinged(overview));
-            let unproven = self.excused.unproven(observed);
-            let unproven: Vec<_> = unproven
-                .filter_map(|host| overview.in_whole(host))
-                .collect();
+            let [unproven, returning] = [MIN_PINGS, loss::RECENT].map(|pings| -> Vec<_> {
+                let hosts = self.excused.with_fewer(pings, observed);
+                hosts.filter_map(|host| overview.in_whole(host)).collect()
+            });
+            self.finder.set_returning(returning);
             let excluded = union(&[
                 not_pinged,
                 &without_evidence(overview, &troubled),

@@ -143,6 +143,18 @@ fn promises_hold_on_random_days() {
     check(40, Day::random, |_| true);
 }
 
+#[track_caller]
+fn check_day(seed: u64) {
+    if let Err(breach) = play(&Day::random(seed)) {
+        panic!("{breach}");
+    }
+}
+
+#[test]
+fn site_that_returns_from_its_window_eases_no_wider_loss() {
+    check_day(92);
+}
+
 #[test]
 fn four_lossy_sites_of_fifteen_page_without_a_warning() {
     let day = |seed| Day::new(seed, 15, 20, 700).with(0..4, 0..400, Link::Lossy(30));
