@@ -153,7 +153,8 @@ impl LossFinder {
                 return tally
                     .candidate(domain, threshold / 2.0, threshold / 3.0)
                     .or_else(steady)
-                    .or_else(|| tally.between_gaps(domain, threshold / 2.0));
+                    .or_else(|| tally.between_gaps(domain, threshold / 2.0))
+                    .or_else(|| tally.newest(domain));
             }
             tally
                 .candidate(domain, threshold, threshold / 3.0)

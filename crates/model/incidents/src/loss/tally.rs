@@ -154,6 +154,19 @@ impl Tally {
             .filter(|_| self.rate(self.lost[..span].iter().sum(), span) > threshold)
     }
 
+    /// Returns the loss of its newest pings. That is too short to make it lossy, but no recovery.
+    pub fn newest(&self, domain: Domain) -> Option<Candidate> {
+        let [lost, in_span] = [BLIP, SPANS[0]].map(|span| self.lost[..span].iter().sum());
+        let rate = self.rate(lost, BLIP);
+        let is_spread = self.is_spread(0, in_span, self.rate(in_span, SPANS[0]));
+        (rate > self.full_threshold && is_spread).then(|| Candidate {
+            domain,
+            rate,
+            at_least: 0.0,
+            gain: gain(rate, self.hosts * BLIP as u32, self.full_threshold),
+        })
+    }
+
     /// Returns the loss of gaps that recur, although only one of them may be recent.
     pub fn between_gaps(&self, domain: Domain, threshold: f64) -> Option<Candidate> {
         let rate = gaps::rate(&self.lost, self.hosts).filter(|&rate| rate > threshold)?;

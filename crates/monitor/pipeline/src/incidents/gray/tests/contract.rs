@@ -156,6 +156,11 @@ fn site_that_returns_from_its_window_eases_no_wider_loss() {
 }
 
 #[test]
+fn site_whose_loss_has_just_begun_does_not_recover() {
+    check_day(261);
+}
+
+#[test]
 fn four_lossy_sites_of_fifteen_page_without_a_warning() {
     let day = |seed| Day::new(seed, 15, 20, 700).with(0..4, 0..400, Link::Lossy(30));
     check(8, day, |opened| {
