@@ -23,7 +23,9 @@ pub fn measure(step: &Step<'_>, open: &mut OpenIncident) {
     let members = measured_members(step, open);
     let (shown, headline) = (open.incident.measurement, open.headline());
     if members.is_empty() {
-        if open.recovered.is_some() && !open.incident.worst_sites.is_empty() {
+        // Sites that wait for their next incident still suffer.
+        let is_waiting = (open.hosts()).any(|(_, own)| own.is_affected && own.claim.is_leaving());
+        if open.recovered.is_some() && !is_waiting && !open.incident.worst_sites.is_empty() {
             open.edit().worst_sites.clear();
         }
         return;

@@ -156,6 +156,11 @@ fn site_that_returns_from_its_window_eases_no_wider_loss() {
 }
 
 #[test]
+fn sites_stay_named_until_they_have_their_next_incident() {
+    check_day(41);
+}
+
+#[test]
 fn site_whose_loss_has_just_begun_does_not_recover() {
     check_day(261);
 }
