@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use probe_common::index::TargetIndex;
 
-use super::scopes;
+use super::{machines, scopes};
 use crate::{
     HostCondition, IncidentKind, IncidentScope, Rule,
     domains::Extent,
@@ -142,6 +142,33 @@ fn is_everywhere(
     5 * suffering.count() >= 4 * counts.len()
 }
 
+/// Returns the scope of a site if so many slow `hosts` are a quarter of it. Jittery hosts turn slow
+/// minutes apart, so the others are likely to follow.
+fn slow_site<'a>(sites: &'a Sites<'_>, site: Site, hosts: usize) -> Option<&'a IncidentScope> {
+    let info = &sites.domains.all[site?];
+    (4 * hosts as u32 >= info.size).then_some(&info.scope)
+}
+
+/// Takes the hosts out of `lone` that make their site slow, although they are too few for a search.
+pub fn slow_sites(facts: &Facts<'_>, topic: &Topic, lone: &mut Vec<TargetIndex>) -> Vec<Decision> {
+    let Some(sites) = Sites::new(facts.step).filter(|_| topic.kind == IncidentKind::Slow) else {
+        return Vec::new();
+    };
+    let mut decisions = Vec::new();
+    for (site, hosts) in sites.divide(std::mem::take(lone)) {
+        let is_shared =
+            machines::split(facts.fleet, topic, &hosts).len() >= MIN_SHARED_HOSTS as usize;
+        match slow_site(&sites, site, hosts.len()).filter(|_| is_shared) {
+            Some(scope) => {
+                decisions.push(Decision::new(Rule::Immediate, topic, scope.clone(), hosts))
+            }
+            None => lone.extend(hosts),
+        }
+    }
+    sort(lone);
+    decisions
+}
+
 /// Takes the slow hosts out of `bad` whose site already has a quarter of its hosts in an incident,
 /// and lets them join that. They would otherwise look like a new cause.
 pub fn stragglers(facts: &Facts<'_>, topic: &Topic, bad: &mut Vec<TargetIndex>) -> Vec<Decision> {
@@ -158,9 +185,8 @@ pub fn stragglers(facts: &Facts<'_>, topic: &Topic, bad: &mut Vec<TargetIndex>) 
         let mut hosts = scopes::within(facts, headline, bad);
         hosts.retain(|&host| {
             let site = sites.among(sites.domains.of(host));
-            let known = members.get(&site).map_or(0, Vec::len) as u32;
-            open.member(host).is_none()
-                && site.is_some_and(|own| 4 * known >= sites.domains.all[own].size)
+            let known = members.get(&site).map_or(0, Vec::len);
+            open.member(host).is_none() && slow_site(&sites, site, known).is_some()
         });
         bad.retain(|&host| !has(&hosts, host));
         decisions.push(Decision::new(

@@ -51,15 +51,19 @@ pub fn decide(facts: &Facts<'_>, topic: &Topic, due: &[TargetIndex]) -> Vec<Deci
         .filter(|open| open.headline().scope != IncidentScope::Other)
         .collect();
     open.sort_by_key(|open| open.headline().total);
-    for hosts in machines::split(facts.fleet, topic, &lone) {
+    for hosts in machines::split(facts.fleet, topic, &std::mem::take(&mut lone)) {
         let wider = open.iter().find(|open| {
             !open.has_any(&hosts) && scopes::within(facts, open.headline(), &hosts) == hosts
         });
-        let wider = wider.map(|open| open.headline().scope.clone());
-        decisions.push(decide(
-            wider.unwrap_or_else(|| machines::scope(facts.fleet, &hosts)),
-            hosts,
-        ));
+        match wider {
+            Some(open) => decisions.push(decide(open.headline().scope.clone(), hosts)),
+            None => lone.extend(hosts),
+        }
+    }
+    sort(&mut lone);
+    decisions.extend(by_site::slow_sites(facts, topic, &mut lone));
+    for hosts in machines::split(facts.fleet, topic, &lone) {
+        decisions.push(decide(machines::scope(facts.fleet, &hosts), hosts));
     }
     decisions.retain(|own| own.hosts.iter().any(|&host| has(due, host)));
     decisions

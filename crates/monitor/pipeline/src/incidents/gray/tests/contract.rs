@@ -166,6 +166,11 @@ fn site_whose_loss_has_just_begun_does_not_recover() {
 }
 
 #[test]
+fn first_jittery_hosts_warn_as_their_site() {
+    check_day(193);
+}
+
+#[test]
 fn four_lossy_sites_of_fifteen_page_without_a_warning() {
     let day = |seed| Day::new(seed, 15, 20, 700).with(0..4, 0..400, Link::Lossy(30));
     check(8, day, |opened| {
