@@ -170,13 +170,12 @@ impl LossFinder {
         if !self.hosts.is_empty() || tallies.all.iter().any(|tally| candidate(tally).is_some()) {
             let losing: BTreeMap<_, _> = losing.iter().copied().collect();
             let mut done: BTreeSet<_> = excluded.iter().copied().collect();
+            let mut released = None;
             for _ in 0..MOST_SCOPES {
                 let mut candidates: Vec<_> = tallies.all.iter().filter_map(candidate).collect();
                 if candidates.is_empty() {
-                    self.hosts.retain(|&host| {
-                        !done.contains(&host) && domains.fleet().target(host).is_some()
-                    });
-                    candidates = remainders(domains, &tallies, &self.hosts, choices);
+                    let released = released.get_or_insert_with(|| self.released(domains, &done));
+                    candidates = remainders(domains, &tallies, released, choices);
                 }
                 let is_losing = |host| losing.contains_key(&host) && !done.contains(&host);
                 let Some((best, mut hosts)) = choice.take(&candidates, is_losing) else {
@@ -233,6 +232,17 @@ impl LossFinder {
         }
         hosts.len() < all
     }
+
+    /// Returns the domains in which most hosts were lossy in the last search, and are not `done`.
+    fn released(&self, domains: &Domains, done: &BTreeSet<TargetIndex>) -> Vec<Domain> {
+        let mut hosts = self.hosts.clone();
+        hosts.retain(|&host| !done.contains(&host) && domains.fleet().target(host).is_some());
+        let counts = domains.tally(domains.runs(&hosts).into_iter()).into_iter();
+        counts
+            .filter(|&(domain, hosts)| 2 * hosts > domains.all[domain].size)
+            .map(|own| own.0)
+            .collect()
+    }
 }
 
 /// Returns the domains that go on losing pings, although most of their hosts are about to be
@@ -240,14 +250,14 @@ impl LossFinder {
 fn remainders(
     domains: &Domains,
     tallies: &Tallies,
-    released: &[TargetIndex],
+    released: &[Domain],
     choices: f64,
 ) -> Vec<Candidate> {
-    let counts = domains.tally(domains.runs(released).into_iter());
-    counts
-        .into_iter()
-        .filter(|&(domain, hosts)| 2 * hosts > domains.all[domain].size)
-        .filter_map(|(domain, _)| tallies.get(domain)?.ongoing(domain))
+    released
+        .iter()
+        .filter_map(|&domain| Some((domain, tallies.get(domain)?)))
+        .filter(|&(domain, tally)| 2 * tally.hosts > domains.all[domain].size)
+        .filter_map(|(domain, tally)| tally.ongoing(domain))
         .filter(|found| found.gain > choices)
         .collect()
 }
@@ -292,7 +302,8 @@ impl ScopeChoice<'_> {
         self.scan_for(best, candidates);
         let chosen = self.narrower(best, candidates, is_losing).unwrap_or(best);
         self.scan_for(chosen, candidates);
-        Some((chosen, self.members.remove(&chosen)?))
+        // A domain is chosen again for the rest of its hosts, which must not cost another scan.
+        Some((chosen, self.members.get(&chosen)?.clone()))
     }
 
     /// One scan of the fleet serves all candidates, and only a later one needs another.

@@ -35,7 +35,8 @@ pub struct Tally {
     squares: [u32; SPANS.len()],
     /// The pings per second to all hosts with loss.
     ping_rate: f64,
-    hosts: u32,
+    /// The hosts that are neither excluded nor in a scope of this search.
+    pub hosts: u32,
     /// The loss from which a domain that is not known counts as lossy.
     full_threshold: f64,
     /// Whether the last search found the domain lossy.

@@ -77,11 +77,13 @@ fn measured_members(step: &Step<'_>, open: &OpenIncident) -> Vec<TargetIndex> {
     parts.into_values().flatten().collect()
 }
 
+fn sample_size(sites: usize) -> usize {
+    (SAMPLE_OF_SITES / sites).max(MIN_SAMPLE_OF_SITE)
+}
+
 /// Returns the hosts that stand for one of so many `sites`.
 fn sample(hosts: &[TargetIndex], sites: usize) -> Vec<TargetIndex> {
-    let size = (SAMPLE_OF_SITES / sites)
-        .max(MIN_SAMPLE_OF_SITE)
-        .min(hosts.len());
+    let size = sample_size(sites).min(hosts.len());
     (0..size).map(|at| hosts[at * hosts.len() / size]).collect()
 }
 
@@ -167,17 +169,18 @@ pub fn lossier_parts(
     if headline.kind != IncidentKind::Loss || headline.is_single() {
         return Vec::new();
     }
-    let mut leaving = Vec::new();
-    for scope in step
-        .view
-        .lossy_scopes()
-        .iter()
-        .filter(|own| own.len() < members.len())
-    {
-        let (part, rest): (Vec<_>, Vec<_>) = members.iter().partition(|&&host| has(scope, host));
+    let (scopes, mut leaving) = (step.view.lossy_scopes(), Vec::new());
+    for scope in scopes.iter().filter(|own| own.len() < members.len()) {
+        let mut part = scope.clone();
+        part.retain(|&host| has(members, host));
+        // Reading all other members for each scope would cost quadratic time.
+        let stride = (members.len() - part.len()).div_ceil(sample_size(scopes.len()));
+        let others = members.iter().copied().step_by(stride);
+        let rest = others.filter(|&host| !has(scope, host));
         if 2 * part.len() > scope.len()
             && let Some((own, true)) = loss(step, &part)
-            && loss(step, &rest).is_some_and(|(rest, _)| own >= f64::from(LOSS_FACTOR) * rest)
+            && loss(step, &rest.collect::<Vec<_>>())
+                .is_some_and(|(rest, _)| own >= f64::from(LOSS_FACTOR) * rest)
         {
             leaving.extend(part);
         }
