@@ -21,10 +21,13 @@ fn fleet_of(day: &Day) -> Arc<Fleet> {
     let target = |host: u32| {
         let site = host / day.size;
         let address = Ipv4Addr::new(10, 0, site as u8, (host % day.size) as u8);
+        let rack = day.rack(host).map(|rack| ("rack", rack));
+        let labels = rack.into_iter().chain([("site", site)]);
+        let labels = labels.map(|(name, value)| (name.into(), value.to_string().into()));
         Some(Target {
             name: Name::Given(host.to_string().into()),
             address: Some((address, 0).into()),
-            labels: sets.number(&[("site".into(), site.to_string().into())].into()),
+            labels: sets.number(&labels.collect()),
             ..Target::default()
         })
     };
@@ -141,6 +144,11 @@ fn scopes(incidents: &[Arc<Incident>]) -> Vec<String> {
 #[test]
 fn promises_hold_on_random_days() {
     check(40, Day::random, |_| true);
+}
+
+#[test]
+fn promises_hold_with_racks_and_far_hosts() {
+    check(12, |seed| Day::random(seed).with_racks(), |_| true);
 }
 
 #[track_caller]

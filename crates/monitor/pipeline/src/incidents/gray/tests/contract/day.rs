@@ -38,6 +38,7 @@ pub struct Day {
     /// The hosts of each site.
     pub size: u32,
     pub length: u64,
+    has_racks: bool,
     /// Sites and times. A later fault replaces an earlier one.
     faults: Vec<(Range<u32>, Range<u64>, Link)>,
     windows: Vec<(u32, Range<u64>)>,
@@ -50,6 +51,7 @@ impl Day {
             sites,
             size,
             length,
+            has_racks: false,
             faults: Vec::new(),
             windows: Vec::new(),
         }
@@ -63,6 +65,18 @@ impl Day {
     pub fn with_window(mut self, site: u32, during: Range<u64>) -> Self {
         self.windows.push((site, during));
         self
+    }
+
+    /// Divides each site into four racks, and moves its first host far away.
+    pub const fn with_racks(mut self) -> Self {
+        self.has_racks = true;
+        self
+    }
+
+    /// Returns the rack of a host. With even seeds, all sites use the same names.
+    pub fn rack(&self, host: u32) -> Option<u32> {
+        let names = [4, 4 * self.sites][self.seed as usize % 2];
+        self.has_racks.then_some(4 * host / self.size % names)
     }
 
     /// Returns 3 to 15 sites, of which one to six have faults at overlapping times.
@@ -140,7 +154,8 @@ impl Day {
             Link::Rerouted(millis) => millis,
             _ => 0,
         };
-        let millis = Self::usual_millis(host / self.size) + wait;
+        let is_far = self.has_racks && host.is_multiple_of(self.size);
+        let millis = Self::usual_millis(host / self.size) + wait + if is_far { 150 } else { 0 };
         (!is_lost).then_some((millis * 1_000_000 + random % 100_000) as u32)
     }
 }
