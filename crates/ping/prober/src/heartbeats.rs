@@ -7,6 +7,7 @@ mod beats;
 mod doubt;
 mod heard;
 mod hosts;
+mod identities;
 mod judge;
 mod kernel;
 mod rare;
@@ -19,7 +20,7 @@ mod warnings;
 
 use std::{
     cmp::Reverse,
-    collections::{BTreeMap, BTreeSet, BinaryHeap},
+    collections::{BTreeSet, BinaryHeap},
     net::IpAddr,
     sync::Arc,
 };
@@ -41,6 +42,7 @@ use probe_common::{
 pub(crate) use self::summary::Summary;
 use self::{
     hosts::ServiceHosts,
+    identities::IdentityIndex,
     session::ServiceSession,
     sources::SourceIndex,
     sweep::{Expectation, Sweep},
@@ -64,12 +66,12 @@ pub enum DirectoryChange {
 #[derive(Default)]
 pub(super) struct Heartbeats {
     known: Vec<Option<ServiceSession>>,
-    /// By configured identity. Sorted, so that a host is found by the first half.
-    names: BTreeMap<[u64; 2], ServiceIndex>,
+    /// By configured identity.
+    names: IdentityIndex,
     /// By [`address_key`], for hosts that use another name.
     addresses: BTreeSet<(u32, ServiceIndex)>,
     /// Services by the identity that such hosts use now.
-    aliases: BTreeMap<[u64; 2], ServiceIndex>,
+    aliases: IdentityIndex,
     sources: SourceIndex,
     /// Changes for the kernel, which finds each service by the identity that its beats have now.
     pub(super) directory: Vec<DirectoryChange>,
@@ -252,7 +254,7 @@ impl Heartbeats {
         }
         self.known[number.get()] = Some(known);
         self.hosts.add(service.target, number);
-        if let Some(&other) = self.aliases.get(&service.identity) {
+        if let Some(other) = self.aliases.get(service.identity) {
             self.drop_alias(other, rows, sessions);
         }
         self.recheck_aliases(service.identity[0]);
@@ -271,8 +273,8 @@ impl Heartbeats {
         self.sweep.expect(number, Expectation::Nothing);
         self.sources.remove(number, &known);
         self.release(number, row.identity());
-        if self.names.get(&known.name) == Some(&number) {
-            self.names.remove(&known.name);
+        if self.names.get(known.name) == Some(number) {
+            self.names.remove(known.name);
         }
         if let Some(ip) = known.address {
             self.addresses
@@ -332,7 +334,7 @@ impl Heartbeats {
         rows: &[Row],
         sessions: &Sessions,
     ) {
-        if let Some(&other) = self.aliases.get(&identity) {
+        if let Some(other) = self.aliases.get(identity) {
             self.drop_alias(other, rows, sessions);
         }
         let row = sessions.row(rows, number);
@@ -358,7 +360,7 @@ impl Heartbeats {
         self.release(number, row.identity());
         row.close_session();
         row.set_identity(name);
-        if self.names.get(&name) == Some(&number) {
+        if self.names.get(name) == Some(number) {
             self.directory
                 .push(DirectoryChange::Insert(name, sessions.row_index(number)));
         }
@@ -366,11 +368,11 @@ impl Heartbeats {
 
     /// Removes an identity from a service, unless it already belongs to another one.
     fn release(&mut self, number: ServiceIndex, identity: [u64; 2]) {
-        let owner = self.aliases.get(&identity);
-        if owner.or_else(|| self.names.get(&identity)) != Some(&number) {
+        let owner = self.aliases.get(identity);
+        if owner.or_else(|| self.names.get(identity)) != Some(number) {
             return;
         }
-        self.aliases.remove(&identity);
+        self.aliases.remove(identity);
         self.directory.push(DirectoryChange::Remove(identity));
     }
 

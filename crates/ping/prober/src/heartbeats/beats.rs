@@ -191,9 +191,14 @@ impl Heartbeats {
 
     /// Returns the target that has services under this host's identity.
     fn target_of(&self, host: u64) -> Option<TargetIndex> {
-        let mut names = self.names.range([host, 0]..=[host, u64::MAX]);
-        let (_, &number) = names.next()?;
-        Some(self.get(number)?.target)
+        let alike = self
+            .names
+            .of_host(host)
+            .filter_map(|number| self.get(number));
+        let first = alike
+            .filter(|known| known.name[0] == host)
+            .min_by_key(|known| known.name)?;
+        Some(first.target)
     }
 
     /// Finds the service of a beat by its identity, or else by its source address. The address
@@ -207,7 +212,13 @@ impl Heartbeats {
         rows: &[Row],
         sessions: &Sessions,
     ) -> Option<ServiceIndex> {
-        if let Some(&number) = self.names.get(&beat.identity()) {
+        if let Some(number) = self.names.get(beat.identity()) {
+            return Some(number);
+        }
+        // An alias holds until something changes, which also ends its acks from eBPF.
+        if let Some(number) = self.aliases.get(beat.identity())
+            && self.certain_source(number, sessions.row(rows, number), sessions) == Some(source)
+        {
             return Some(number);
         }
         let [host, service] = beat.identity();
@@ -252,7 +263,7 @@ impl Heartbeats {
         rows: &[Row],
         sessions: &Sessions,
     ) -> bool {
-        let Some(&other) = self.aliases.get(&beat.identity()) else {
+        let Some(other) = self.aliases.get(beat.identity()) else {
             return false;
         };
         // Another host must not silence a bound service by using the same name.

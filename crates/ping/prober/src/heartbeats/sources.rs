@@ -114,7 +114,7 @@ impl Heartbeats {
     /// Finds the service that another monitor means.
     pub(super) fn find_for_peer(&self, identity: [u64; 2]) -> Option<ServiceIndex> {
         let namesake = self.sources.in_cluster.get(&identity);
-        let number = *namesake.or_else(|| self.names.get(&identity))?;
+        let number = namesake.copied().or_else(|| self.names.get(identity))?;
         (self.get(number)?.cluster_identity() == identity).then_some(number)
     }
 

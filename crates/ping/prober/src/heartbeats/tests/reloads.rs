@@ -237,8 +237,12 @@ impl ReloadWorld {
             note(format!("{} is pinged", self.name(target)));
         }
         let services = &self.prober.heartbeats;
-        let names = services.names.iter().map(|entry| ("name", entry));
-        let aliases = services.aliases.iter().map(|entry| ("alias", entry));
+        let names = services.names.services.iter().map(|entry| ("name", entry));
+        let aliases = services
+            .aliases
+            .services
+            .iter()
+            .map(|entry| ("alias", entry));
         for (index, (who, &number)) in names.chain(aliases) {
             note(format!("{index} {who:x?}: {}", self.name_service(number)));
         }
