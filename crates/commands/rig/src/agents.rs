@@ -14,7 +14,7 @@ use std::{
 };
 
 use heartprobe_net::namespace::Namespace;
-use heartprobe_os::clock;
+use heartprobe_os::{clock, threads};
 use heartprobe_verdicts::host::AGENT;
 use probe_common::simulation::{HostRole, Simulation};
 
@@ -151,6 +151,10 @@ fn serve(
     acks: &mut AckSocket,
     control: &Mutex<AgentControl>,
 ) -> io::Result<()> {
+    // Acks return by the queue of this CPU, and would crowd out the pings in the first queue.
+    if let Some(&last) = threads::cpus()?.last() {
+        threads::bind(last)?;
+    }
     loop {
         let faults = {
             let mut control = lock(control);

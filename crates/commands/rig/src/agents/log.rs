@@ -14,40 +14,50 @@ const MIN_GAP: u64 = BEAT_INTERVAL.as_nanos() as u64 * 3 / 2;
 /// are numbered host by host. One thread writes, and any may read.
 #[derive(Debug, Default)]
 pub struct BeatLog {
+    /// The place of each service in the order of turns, so that the sender writes sequentially.
+    places: Vec<u32>,
     latest: Vec<AtomicU64>,
     gaps: Vec<[AtomicU64; 2]>,
 }
 
 impl BeatLog {
-    /// Creates the log of so many services.
-    pub fn new(services: usize) -> Self {
+    /// Creates the log of all services, which take their turns in this order.
+    pub fn new(order: impl ExactSizeIterator<Item = u32>) -> Self {
+        let services = order.len();
+        let mut places = vec![0; services];
+        for (place, service) in (0..).zip(order) {
+            places[service as usize] = place;
+        }
         Self {
+            places,
             latest: (0..services).map(|_| AtomicU64::new(0)).collect(),
             gaps: (0..services).map(|_| [0, 0].map(AtomicU64::new)).collect(),
         }
     }
 
-    /// Notes that a heartbeat is on the wire for the first time.
-    pub fn record(&self, service: usize, now: u64) {
-        let before = self.latest(service);
+    /// Notes that the heartbeat of the service at `place` is on the wire for the first time.
+    pub fn record(&self, place: usize, now: u64) {
+        let before = self.latest[place].load(Relaxed);
         if before != 0 && now - before >= MIN_GAP {
-            let [from, until] = &self.gaps[service];
+            let [from, until] = &self.gaps[place];
             from.store(before, Relaxed);
             until.store(now, Relaxed);
         }
-        self.latest[service].store(now, Release);
+        self.latest[place].store(now, Release);
     }
 
     /// Returns the time of a service's latest heartbeat; 0 before the first.
     pub fn latest(&self, service: usize) -> u64 {
-        self.latest[service].load(Acquire)
+        self.latest[self.places[service] as usize].load(Acquire)
     }
 
     /// Returns the greatest age that a service's latest heartbeat had between two times. Routine
     /// pauses that are over do not count.
     pub fn longest_silence(&self, service: usize, [from, until]: [u64; 2]) -> u64 {
         let current = until.saturating_sub(self.latest(service));
-        let [begin, end] = self.gaps[service].each_ref().map(|at| at.load(Relaxed));
+        let [begin, end] = self.gaps[self.places[service] as usize]
+            .each_ref()
+            .map(|at| at.load(Relaxed));
         if end < from {
             return current;
         }

@@ -30,7 +30,7 @@ pub const BEAT_INTERVAL: Duration = Duration::from_secs(5);
 const MAX_UNANSWERED: u8 = 3;
 
 /// The most new heartbeats between two reads of the acks.
-const MAX_BATCH: u64 = 512;
+const MAX_BATCH: u64 = 128;
 
 /// A CPU load of 20 %, and 40 % of the memory.
 const HEALTH: u32 = 2_000 << 16 | 4_000;
@@ -144,7 +144,7 @@ impl BeatSchedule {
         senders.sort_unstable_by_key(|sender| (sender.host_identity, sender.service));
         Self {
             unanswered: vec![0; senders.len() * monitors.len()],
-            log: Arc::new(BeatLog::new(senders.len())),
+            log: Arc::new(BeatLog::new(senders.iter().map(|sender| sender.service))),
             senders,
             service_identities,
             monitors,
@@ -236,7 +236,7 @@ impl BeatSchedule {
         if is_new || !was_sent {
             sender.delivery = delivery;
             if delivery == Delivery::Sent {
-                self.log.record(sender.service as usize, now);
+                self.log.record(place, now);
             }
         }
         if delivery == Delivery::Stopped {

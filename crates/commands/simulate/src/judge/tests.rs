@@ -283,7 +283,7 @@ fn watch_service(restart: Option<u64>, tell: impl Fn(u64) -> [State; 2]) -> Judg
     let mut judge = Judge::new(rules());
     judge.settled = Some(START);
     judge.services.per_host = 1;
-    judge.services.log = heartprobe_rig::agents::BeatLog::new(1).into();
+    judge.services.log = heartprobe_rig::agents::BeatLog::new(0..1).into();
     for second in 0..70 {
         let now = START + second * SECOND;
         if second <= 20 && second % 5 == 0 {
