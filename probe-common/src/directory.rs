@@ -6,14 +6,25 @@
 
 use core::sync::atomic::Ordering::Relaxed;
 
-use crate::{index::RowIndex, pages::DIRECTORY_BOUNDS, word::AtomicU64};
+use crate::{
+    index::{RowIndex, TargetIndex},
+    pages::{DIRECTORY_BOUNDS, PAGE_ROWS, ROW_PAGES},
+    word::AtomicU64,
+};
 
 const BUCKET_ENTRIES: usize = 8;
 
 /// The mean number of services in a bucket of a full part. One service in 500 then finds no place.
 const LOAD: u32 = 3;
 
-/// A cache line of entries. Each is `{tag: 32, row: 32}`, or 0 if it is free.
+const ROW_BITS: u32 = (ROW_PAGES * PAGE_ROWS).ilog2();
+const ROW_MASK: u32 = (1 << ROW_BITS) - 1;
+const TAG_SHIFT: u32 = 2 * ROW_BITS;
+
+/// The rows of a service and of its host. With both at hand, their cache misses overlap.
+pub type ServiceRows = (RowIndex, TargetIndex);
+
+/// A cache line of entries. Each is `{tag: 20, host: 22, row: 22}`, or 0 if it is free.
 #[repr(C)]
 #[derive(Debug, Default)]
 pub struct Bucket([AtomicU64; BUCKET_ENTRIES]);
@@ -51,23 +62,27 @@ impl DirectoryKey {
 
     #[inline(always)]
     const fn tag(self) -> u64 {
-        self.0 >> 32 | 1
+        self.0 >> TAG_SHIFT | 1
     }
 }
 
 impl Bucket {
-    /// Returns the row for a key.
+    /// Returns the rows for a key.
     #[inline(always)]
-    pub fn get(&self, key: DirectoryKey) -> Option<RowIndex> {
+    pub fn get(&self, key: DirectoryKey) -> Option<ServiceRows> {
         let mut entries = self.0.iter().map(|entry| entry.load(Relaxed));
-        let entry = entries.find(|entry| entry >> 32 == key.tag())?;
-        Some(RowIndex(entry as u32))
+        let entry = entries.find(|entry| entry >> TAG_SHIFT == key.tag())?;
+        let host = TargetIndex((entry >> ROW_BITS) as u32 & ROW_MASK);
+        Some((RowIndex(entry as u32 & ROW_MASK), host))
     }
 
-    /// Sets the row for a key. Returns `None` if the bucket is full.
-    pub fn insert(&self, key: DirectoryKey, row: RowIndex) -> Option<()> {
+    /// Sets the rows for a key. Returns `None` if the bucket is full.
+    pub fn insert(&self, key: DirectoryKey, (row, host): ServiceRows) -> Option<()> {
         let entry = self.entry(key.tag()).or_else(|| self.entry(0))?;
-        entry.store(key.tag() << 32 | row.0 as u64, Relaxed);
+        entry.store(
+            key.tag() << TAG_SHIFT | (host.0 as u64) << ROW_BITS | row.0 as u64,
+            Relaxed,
+        );
         Some(())
     }
 
@@ -79,7 +94,9 @@ impl Bucket {
     }
 
     fn entry(&self, tag: u64) -> Option<&AtomicU64> {
-        self.0.iter().find(|entry| entry.load(Relaxed) >> 32 == tag)
+        self.0
+            .iter()
+            .find(|entry| entry.load(Relaxed) >> TAG_SHIFT == tag)
     }
 }
 
@@ -100,17 +117,18 @@ mod tests {
             let key = DirectoryKey::of(names);
             (&table[key.bucket(buckets(1)) as usize], key)
         };
+        let rows = |number| (RowIndex(ROW_MASK - number), TargetIndex(number / 4));
         let all = DIRECTORY_BOUNDS[0]..DIRECTORY_BOUNDS[1];
         let mut placed: Vec<_> = all.clone().collect();
         placed.retain(|&number| {
             let (bucket, key) = place(number);
-            bucket.insert(key, RowIndex(0));
-            bucket.insert(key, RowIndex(number)).is_some()
+            bucket.insert(key, rows(0));
+            bucket.insert(key, rows(number)).is_some()
         });
         assert!(all.len() - placed.len() < all.len() / 400);
         for number in placed {
             let (bucket, key) = place(number);
-            assert_eq!(bucket.get(key), Some(RowIndex(number)));
+            assert_eq!(bucket.get(key), Some(rows(number)));
             bucket.remove(key);
             assert_eq!(bucket.get(key), None);
         }

@@ -14,6 +14,7 @@ use probe_common::{
     checksum::{UDP_CHECKSUM, UDP_HEADER},
     maps::Hop,
     ping::{ETHERNET_HEADER, VLAN},
+    row::Row,
     siphash::Key,
     wire::Packet,
 };
@@ -37,14 +38,13 @@ pub fn acknowledge(
     (frame, tc): (&Frame, Option<&TcContext>),
     datagram: &Datagram,
     (beat, key): (&Beat, &Key),
-    (row, _, check): maps::Entry,
+    ((row, _, check), host): (maps::Entry, &Row),
     now: u64,
 ) -> Result<u16, Foreign> {
     let permit = check.ack_permit().ok_or(Foreign)?;
     if !maps::may_ack(now) || !beat.is_routine(row, permit, now) {
         return Err(Foreign);
     }
-    let (host, ..) = maps::row(permit.host.0).ok_or(Foreign)?;
     let (address, _) = host.address().ok_or(Foreign)?;
     let hop = HOPS.get(host.hop().0).ok_or(Foreign)?;
     let tag = vlan(frame, datagram, tc)?;

@@ -15,9 +15,8 @@ use probe_common::{
     batch::Batch,
     beat::BeatFate,
     clock::HostClock,
-    directory::{self, Bucket, BucketWords, DirectoryKey},
+    directory::{self, Bucket, BucketWords, DirectoryKey, ServiceRows},
     host::HostCheck,
-    index::RowIndex,
     limit::{Limit, SOURCE_LIMITS, source_limit},
     maps::{Fate, Histogram, Hop, ProbePolicy, Reflection, Reflector, Settings},
     pages::{
@@ -142,22 +141,25 @@ pub fn row(number: u32) -> Option<Entry> {
     ))
 }
 
-/// Returns the entry of a service, if this monitor knows it. The caller must compare the row's
-/// identity.
+/// Returns the entry of a service, and the row of its host. The caller must compare the identity
+/// in the service's row.
 #[inline(always)]
-pub fn service(identity: &[u64; 2]) -> Option<Entry> {
+pub fn service(identity: &[u64; 2]) -> Option<(Entry, &'static Row)> {
     let key = DirectoryKey::of(*identity);
     // The largest parts come first, because they have most services if they exist.
     const { assert!(DIRECTORY_BOUNDS.len() == 4) };
-    let number = find_in::<2>(key)
+    let (service, host) = find_in::<2>(key)
         .or_else(|| find_in::<3>(key))
         .or_else(|| find_in::<1>(key))
         .or_else(|| find_in::<0>(key))?;
-    row(number.0)
+    let (entry @ (own, _, check), (host, ..)) = (row(service.0)?, row(host.0)?);
+    // BPF has no prefetch, but the cache misses of consecutive volatile loads overlap.
+    let _ = (own.class(), check.ack_permit(), host.hop());
+    Some((entry, host))
 }
 
 #[inline(always)]
-fn find_in<const PART: usize>(key: DirectoryKey) -> Option<RowIndex> {
+fn find_in<const PART: usize>(key: DirectoryKey) -> Option<ServiceRows> {
     let number = key.bucket(const { directory::buckets(PART) });
     let bucket = SERVICES.get_value_ptr_mut(PART as u32, &number)?;
     // SAFETY: a bucket consists of these words, as atomics. Parts are never removed.

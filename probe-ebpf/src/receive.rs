@@ -168,7 +168,7 @@ fn beat(
     };
     // Reading the clock waits for all earlier loads, so it must not stand between two cache misses.
     let now = maps::now();
-    let entry @ (row, source, check) = maps::service(&beat.identity()).ok_or(Foreign)?;
+    let entry @ ((row, source, check), _) = maps::service(&beat.identity()).ok_or(Foreign)?;
     // Only the daemon notes which key a sender uses.
     if !check.admits_beats_by(key) {
         return Err(Foreign);

@@ -4,18 +4,15 @@
 //! | --- | --- |
 //! | refused | the fingerprint of its sender's key; 0: not known |
 //! | expected, other | the timeout and the interval of its [`AckPermit`]; timeout 0: no permit |
-//! | state, overdue | the two halves of its host's number |
 
 use core::sync::atomic::Ordering::Relaxed;
 
 use super::HostCheck;
-use crate::{index::TargetIndex, siphash::Key};
+use crate::siphash::Key;
 
-/// Lets eBPF acknowledge the routine beats of a service.
+/// Lets eBPF acknowledge the routine beats of a service that come from its host's address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AckPermit {
-    /// The beats must come from this target's address, and the acks take its next hop.
-    pub host: TargetIndex,
     /// The interval between two beats that the monitor expects, ms.
     pub interval: u32,
     /// The session timeout, ms.
@@ -37,9 +34,7 @@ impl HostCheck {
 
     /// Grants or withdraws the permit. Only the daemon may call it.
     pub fn set_ack_permit(&self, permit: Option<AckPermit>) {
-        if let Some(AckPermit { host, interval, .. }) = permit {
-            self.state.store((host.0 >> 16) as u16, Relaxed);
-            self.overdue.store(host.0 as u16, Relaxed);
+        if let Some(AckPermit { interval, .. }) = permit {
             self.other.store(interval, Relaxed);
         }
         let timeout = permit.map_or(0, |permit| permit.timeout);
@@ -50,9 +45,7 @@ impl HostCheck {
     #[inline(always)]
     pub fn ack_permit(&self) -> Option<AckPermit> {
         let timeout = self.expected.load(Relaxed);
-        let host = (self.state.load(Relaxed) as u32) << 16 | self.overdue.load(Relaxed) as u32;
         (timeout != 0).then_some(AckPermit {
-            host: TargetIndex(host),
             interval: self.other.load(Relaxed),
             timeout,
         })

@@ -194,7 +194,9 @@ impl Driver {
                 match change {
                     DirectoryChange::Remove(identity) => directory.remove_service(identity),
                     DirectoryChange::Insert(identity, row) => {
-                        directory.insert_service(identity, row);
+                        if let Some(host) = self.prober.host_of(row) {
+                            directory.insert_service(identity, row, host);
+                        }
                     }
                 }
             }

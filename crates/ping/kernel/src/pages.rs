@@ -17,7 +17,7 @@ use aya::{
 use heartprobe_rows::table::Table;
 use probe_common::{
     directory::DirectoryKey,
-    index::RowIndex,
+    index::{RowIndex, TargetIndex},
     maps::Histogram,
     pages::{DIRECTORY_BOUNDS, PAGE_GROUPS, PAGE_ROWS, TablePageWords},
 };
@@ -140,7 +140,12 @@ impl Pages {
 
     /// Assigns beats with this identity to the row of a service. Returns `None` if the directory
     /// has no place for it, so that the sockets receive them.
-    pub fn insert_service(&self, identity: [u64; 2], row: RowIndex) -> Option<()> {
+    pub fn insert_service(
+        &self,
+        identity: [u64; 2],
+        row: RowIndex,
+        host: TargetIndex,
+    ) -> Option<()> {
         // Another service may have had the identity.
         self.remove_service(identity);
         let (key, service) = (DirectoryKey::of(identity), row.0 - self.first_service);
@@ -148,7 +153,7 @@ impl Pages {
         lock(&self.directory)
             .get(part)?
             .bucket(key)
-            .insert(key, row)
+            .insert(key, (row, host))
     }
 
     /// Leaves beats with this identity to the daemon.

@@ -23,6 +23,7 @@ use std::{
 };
 
 use probe_common::{
+    index::TargetIndex,
     maps::{Histogram, ProbeKind, Reflector},
     ports::{self, Ports},
     siphash::Key,

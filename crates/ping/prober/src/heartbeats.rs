@@ -184,6 +184,10 @@ impl Heartbeats {
         std::mem::take(&mut self.opened)
     }
 
+    pub(super) fn host_of(&self, number: ServiceIndex) -> Option<TargetIndex> {
+        Some(self.get(number)?.target)
+    }
+
     /// Returns a service, if there is one with this number.
     fn get(&self, number: ServiceIndex) -> Option<&ServiceSession> {
         self.known.get(number.get())?.as_ref()

@@ -38,7 +38,7 @@ use heartprobe_rows::{
 use heartprobe_time::{Moment, nanos};
 use heartprobe_verdicts::heard_beat::HeardBeat;
 use probe_common::{
-    index::{InterfaceIndex, ServiceIndex},
+    index::{InterfaceIndex, RowIndex, ServiceIndex, TargetIndex},
     ports::Ports,
 };
 
@@ -270,6 +270,12 @@ impl Prober {
     /// Takes the reports since the last call.
     pub fn take_reports(&mut self) -> Vec<Report> {
         std::mem::take(&mut self.reports)
+    }
+
+    /// Returns the host of the service with this row.
+    pub fn host_of(&self, row: RowIndex) -> Option<TargetIndex> {
+        let first = self.context.observed.sessions.row_index(ServiceIndex(0));
+        self.heartbeats.host_of(ServiceIndex(row.0 - first.0))
     }
 
     /// Takes the changes of the kernel's directory of services since the last call.

@@ -4,7 +4,7 @@ use heartprobe_time::Moment;
 use probe_common::{
     beat::SOCKET_ACK_PERIOD,
     host::AckPermit,
-    index::{ClassIndex, HopIndex, InterfaceIndex, RowIndex, TargetIndex},
+    index::{ClassIndex, HopIndex, InterfaceIndex, RowIndex},
     maps::Hop,
     row::Row,
     wire::Message,
@@ -15,7 +15,6 @@ use super::*;
 const WHO: [u64; 2] = [11, 22];
 const HOUR: u64 = 3_600_000_000_000;
 const PERMIT: AckPermit = AckPermit {
-    host: TargetIndex(0),
     interval: 1_200_000,
     timeout: 3_600_000,
 };
@@ -51,7 +50,10 @@ impl Session {
     fn without_lease() -> Self {
         let mut kernel = Kernel::load(sizes(1, 1, 2)).unwrap();
         kernel.set_settings(&settings(1)).unwrap();
-        kernel.pages().insert_service(WHO, RowIndex(1)).unwrap();
+        kernel
+            .pages()
+            .insert_service(WHO, RowIndex(1), TargetIndex(0))
+            .unwrap();
         let [(own, host), _] = ends();
         Self {
             hops: kernel.take_hops().unwrap(),

@@ -22,7 +22,10 @@ impl BeatReceiver {
     fn new() -> Self {
         let mut kernel = Kernel::load(sizes(1, 1, 1)).unwrap();
         kernel.set_settings(&settings(1)).unwrap();
-        kernel.pages().insert_service(WHO, RowIndex(1)).unwrap();
+        kernel
+            .pages()
+            .insert_service(WHO, RowIndex(1), TargetIndex(0))
+            .unwrap();
         let table = kernel.table();
         table.rows()[1].assign_service(WHO);
         Self { kernel, table }
@@ -188,7 +191,7 @@ fn services_are_found_in_pages_that_are_added_later() {
         let row = &monitor.table.rows()[index];
         row.assign_service(WHO);
         row.open_session(&beat(1), 7);
-        pages.insert_service(WHO, index).unwrap();
+        pages.insert_service(WHO, index, TargetIndex(0)).unwrap();
         let before = row.received();
         assert_eq!(monitor.run(&beat(2).encode(&keys()[0])), [XDP_DROP; 2]);
         assert_eq!(row.received(), before + 1, "service {service}");

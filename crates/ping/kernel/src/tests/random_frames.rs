@@ -114,7 +114,7 @@ fn monitor_receives_random_frames_as_its_sockets_do() {
     kernel.set_classes(&classes).unwrap();
     kernel
         .pages()
-        .insert_service(SERVICE, RowIndex(TARGETS))
+        .insert_service(SERVICE, RowIndex(TARGETS), TargetIndex(0))
         .unwrap();
     let table = kernel.table();
     let model = MonitorModel {

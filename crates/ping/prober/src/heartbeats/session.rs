@@ -200,7 +200,6 @@ impl ServiceSession {
         let limits = self.policy_limits(row.newest_beat().session);
         let millis = |time: u64| u32::try_from(time / 1_000_000).unwrap_or(0);
         AckPermit {
-            host: self.target,
             interval: millis(limits.interval),
             timeout: millis(limits.timeout),
         }
