@@ -4,6 +4,8 @@
 use std::{
     io,
     net::{IpAddr, SocketAddr},
+    thread,
+    time::Duration,
 };
 
 use heartprobe_net::{
@@ -28,6 +30,10 @@ use crate::{
 };
 
 const TTL: u8 = 64;
+
+/// How long and how often a flush waits for a full link.
+const WAIT: Duration = Duration::from_micros(200);
+const MAX_WAITS: u32 = 250;
 
 /// How many acks one system call reads.
 const BATCH: usize = 64;
@@ -73,20 +79,29 @@ impl BeatLink {
         self.waiting.push((host, *packet));
     }
 
-    /// Sends the queued heartbeats. Any that the link drops are repeated for lack of an ack.
+    /// Sends the queued heartbeats. It waits for a full link, because the log counts them as sent.
     pub(super) fn flush(&mut self) {
+        let mut waits = 0;
         for batch in self.waiting.chunks(TX_RING as usize) {
             // Pongs use the queue of their CPU too. Another CPU's queue could fill up and drop them.
             let queue = sched_getcpu() % self.sockets.len();
             let socket = &mut self.sockets[queue];
-            if socket.is_pending() && socket.flush().is_err() {
-                continue;
-            }
-            for (host, packet) in batch {
-                socket.queue(|to| write_frame(to, self.macs, [*host, self.monitor], packet));
-            }
-            if socket.flush().is_err() {
-                socket.withdraw();
+            loop {
+                if !socket.is_pending() || socket.flush().is_ok() {
+                    for (host, packet) in batch {
+                        socket
+                            .queue(|to| write_frame(to, self.macs, [*host, self.monitor], packet));
+                    }
+                    if socket.flush().is_ok() {
+                        break;
+                    }
+                    socket.withdraw();
+                }
+                waits += 1;
+                if waits > MAX_WAITS {
+                    break;
+                }
+                thread::sleep(WAIT);
             }
         }
         self.waiting.clear();

@@ -32,6 +32,9 @@ const MAX_UNANSWERED: u8 = 3;
 /// The most new heartbeats between two reads of the acks.
 const MAX_BATCH: u64 = 128;
 
+/// Turns that are later delay the whole schedule, because real agents send no burst to catch up.
+const MAX_LAG: Duration = Duration::from_millis(500);
+
 /// A CPU load of 20 %, and 40 % of the memory.
 const HEALTH: u32 = 2_000 << 16 | 4_000;
 
@@ -174,7 +177,13 @@ impl BeatSchedule {
             };
             self.send_batch(batch.turns, batch.repeat, now, faults, send);
         }
-        let elapsed = u128::from(now - *self.start.get_or_insert(now));
+        let start = self.start.get_or_insert(now);
+        let sent =
+            u128::from(self.next_turn) * BEAT_INTERVAL.as_nanos() / self.senders.len() as u128;
+        *start = now
+            .saturating_sub((sent + MAX_LAG.as_nanos()) as u64)
+            .max(*start);
+        let elapsed = u128::from(now - *start);
         let due = (elapsed * self.senders.len() as u128 / BEAT_INTERVAL.as_nanos()) as u64 + 1;
         let turns = self.next_turn..due.min(self.next_turn + MAX_BATCH);
         self.next_turn = turns.end;
