@@ -54,7 +54,7 @@ struct Cuts {
 pub struct CutBoard(ArcSwap<Cuts>);
 
 impl CutBoard {
-    /// Follows the verdicts at `now`. Returns whether a cover has ended.
+    /// Follows the verdicts at `now`. Returns whether a cover has begun, changed or ended.
     pub fn update(&self, overview: &Overview<'_>, now: Moment) -> bool {
         let (before, fleet) = (self.0.load(), &overview.fleet);
         let mut cuts = before.recent.clone();
@@ -76,6 +76,10 @@ impl CutBoard {
         for cut in cuts.values_mut().filter(|cut| cut.is_over) {
             cut.first_end.get_or_insert(cut.last_seen);
         }
+        let was_over = |key| before.recent.get(key).map(|cut| cut.is_over);
+        let has_changed = cuts
+            .iter()
+            .any(|(key, cut)| was_over(key) != Some(cut.is_over));
         self.0.store(
             Cuts {
                 recent: cuts,
@@ -83,7 +87,7 @@ impl CutBoard {
             }
             .into(),
         );
-        has_ended
+        has_ended || has_changed
     }
 }
 

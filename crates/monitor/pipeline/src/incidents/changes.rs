@@ -6,7 +6,7 @@ use heartprobe_fleet::Fleet;
 use heartprobe_live::{maintenance::TargetsInMaintenance, overview::Overview, verdicts::Verdict};
 use heartprobe_rows::marks::union;
 use heartprobe_verdicts::verdict::State;
-use probe_common::index::TargetIndex;
+use probe_common::index::{ServiceIndex, TargetIndex};
 
 /// What the conditions of the last step were made of.
 #[derive(Default)]
@@ -17,6 +17,8 @@ pub struct ChangeFinder {
     not_up: Vec<(TargetIndex, Verdict)>,
     /// The list before that one. Reusing its memory spares the page faults of a dead site.
     spare: Vec<(TargetIndex, Verdict)>,
+    /// The dead services, in ascending order.
+    dead_services: Vec<(ServiceIndex, Verdict)>,
     /// The hosts that were flapping or disputed.
     marked: [HashSet<TargetIndex>; 2],
     /// The hosts whose condition was read from more than their own verdict.
@@ -43,13 +45,23 @@ impl ChangeFinder {
         }
         // Time, services or parents decide what these verdicts mean.
         let is_volatile = |&(host, verdict): &(TargetIndex, Verdict)| match verdict.state() {
-            State::Dead | State::Pending => false,
+            State::Dead | State::Zombie | State::Pending => false,
             State::Overloaded => fleet.services_of(host).next().is_some(),
             _ => true,
         };
         let volatile = not_up.iter().filter(|host| is_volatile(host));
         let mut volatile: Vec<_> = volatile.map(|&(host, _)| host).collect();
-        volatile.extend(with_ailing_services(overview));
+        let mut dead_services = Vec::with_capacity(self.dead_services.len());
+        for (number, service) in overview.services_other_than_up() {
+            let verdict = overview.service_verdict(number);
+            match verdict.state() {
+                State::Dead => dead_services.push((number, verdict)),
+                State::Critical | State::Unknown => volatile.push(service.target),
+                _ => {}
+            }
+        }
+        let services = differences(&self.dead_services, &dead_services).into_iter();
+        changed.extend(services.filter_map(|number| Some(fleet.service(number)?.target)));
         let mut changed = union(&[&changed, &volatile, &self.volatile, others]);
         changed.retain(|&host| fleet.target(host).is_some());
 
@@ -61,10 +73,16 @@ impl ChangeFinder {
             maintenance: overview.maintenance.clone(),
             not_up,
             spare: std::mem::take(&mut self.not_up),
+            dead_services,
             marked: marked.map(Clone::clone),
             volatile,
         };
         is_comparable.then_some(changed)
+    }
+
+    /// Has the next call of [`Self::find`] return these hosts.
+    pub fn find_again(&mut self, hosts: &[TargetIndex]) {
+        self.volatile.extend(hosts);
     }
 }
 
@@ -79,11 +97,8 @@ pub fn with_ailing_services(overview: &Overview<'_>) -> impl Iterator<Item = Tar
     ailing.map(|(_, service)| service.target)
 }
 
-/// Returns the hosts that are in only one of two sorted lists, or have different verdicts in them.
-fn differences(
-    before: &[(TargetIndex, Verdict)],
-    now: &[(TargetIndex, Verdict)],
-) -> Vec<TargetIndex> {
+/// Returns the indexes that are in only one of two sorted lists, or have different verdicts in them.
+fn differences<I: Copy + Ord>(before: &[(I, Verdict)], now: &[(I, Verdict)]) -> Vec<I> {
     let (mut changed, mut before) = (Vec::new(), before.iter().peekable());
     for &(host, verdict) in now {
         while let Some(&(gone, _)) = before.next_if(|old| old.0 < host) {
@@ -107,6 +122,29 @@ mod tests {
     use heartprobe_verdicts::cause::Cause;
 
     use super::*;
+
+    #[test]
+    fn standing_zombie_changes_only_with_its_service() {
+        let (live, mut finder, none) = (sample().live, ChangeFinder::default(), HashSet::new());
+        let fleet = live.overview().fleet.clone();
+        let verdict = |state| Verdict::new(state, &Cause::SessionEnded, Moment(0));
+        for (number, _) in fleet.services() {
+            live.published
+                .service_verdicts
+                .set(number, verdict(State::Up));
+        }
+        let (number, service) = fleet.services().next().unwrap();
+        live.published
+            .verdicts
+            .set(service.target, verdict(State::Zombie));
+        finder.find(&live.overview(), [&none, &none], &[]);
+        let found = [State::Dead, State::Dead, State::Up, State::Up].map(|state| {
+            live.published.service_verdicts.set(number, verdict(state));
+            let changed = finder.find(&live.overview(), [&none, &none], &[]);
+            changed.unwrap().contains(&service.target)
+        });
+        assert_eq!(found, [true, false, true, false]);
+    }
 
     #[test]
     fn standing_death_is_no_change() {

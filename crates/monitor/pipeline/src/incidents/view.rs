@@ -85,7 +85,10 @@ impl<'a> LiveView<'a> {
 
     /// Finds the hosts that have changed since the last view. The gray failures of `others` have.
     pub fn find_changes(&mut self, finder: &mut ChangeFinder, others: &[TargetIndex]) {
-        self.changed = finder.find(&self.overview, [&self.flapping, &self.disputed], others);
+        let excused = self.with_excused_services();
+        let others = [others, &excused].concat();
+        self.changed = finder.find(&self.overview, [&self.flapping, &self.disputed], &others);
+        finder.find_again(&excused);
     }
 
     fn symptom(&self, kind: IncidentKind, verdict: Option<Verdict>) -> Symptom {

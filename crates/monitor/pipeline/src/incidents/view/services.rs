@@ -88,6 +88,21 @@ impl LiveView<'_> {
         })
     }
 
+    /// Returns the hosts on which a window excuses a service. Their conditions change with the
+    /// window and with their pings, while their verdicts stay.
+    pub(super) fn with_excused_services(&self) -> Vec<TargetIndex> {
+        if self.windows.iter().all(|window| window.service().is_none()) {
+            return Vec::new();
+        }
+        let services = self.overview.services_other_than_up();
+        services
+            .filter(|&(number, own)| {
+                self.overview.service_verdict(number).state() == State::Dead && self.is_excused(own)
+            })
+            .map(|(_, own)| own.target)
+            .collect()
+    }
+
     /// Returns the condition of a live host with dead services; `None` if all of these are excused.
     pub(super) fn of_services(&self, host: TargetIndex) -> Option<HostCondition> {
         let dead: Vec<_> = self
