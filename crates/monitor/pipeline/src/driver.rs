@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use heartprobe_engine::BeatSockets;
 use heartprobe_kernel::{AckLease, Pages};
 use heartprobe_live::snapshot::Live;
 use heartprobe_metrics::MonitorMetrics;
@@ -20,6 +21,10 @@ use super::{engines::ProberEngines, prober_command::ProberCommand, publisher::Pu
 /// During a shorter sleep, replies do not wake the thread. The kernel timestamps them, and one batched read costs less than a
 /// wakeup for each.
 const SHORT_WAIT: Duration = Duration::from_millis(5);
+
+/// While many beats arrive, the thread reads them at this interval. Even the default socket buffer
+/// holds what one thread can answer in that time.
+const BEAT_BATCHING: Duration = Duration::from_millis(1);
 
 /// The period over which the thread's utilisation is measured.
 const LOAD_PERIOD: Duration = Duration::from_secs(1);
@@ -214,7 +219,11 @@ impl Driver {
     /// Waits until the next turn is due, or until there is something to do before.
     fn wait(&mut self, waker: &Waker) -> io::Result<()> {
         let now = clock::monotonic();
-        let next = self.prober.next_turn(now);
+        let mut next = self.prober.next_turn(now);
+        let beats = self.engines.real().and_then(|own| own.beats.as_ref());
+        if beats.is_some_and(BeatSockets::is_busy) {
+            next = next.min(now + BEAT_BATCHING);
+        }
         let is_nap = next.since(now) < SHORT_WAIT.as_nanos() as u64;
         let watches = self
             .engines

@@ -49,6 +49,8 @@ pub struct BeatSockets {
     metrics: Arc<MonitorMetrics>,
     forged: LogLimit<()>,
     wrong_keys: Arc<WrongKeys>,
+    /// How many datagrams the last call has read.
+    last_read: usize,
 }
 
 struct BeatChannel {
@@ -87,6 +89,7 @@ impl BeatSockets {
             metrics,
             forged: LogLimit::default(),
             wrong_keys,
+            last_read: 0,
         })
     }
 
@@ -104,6 +107,11 @@ impl BeatSockets {
         &self.watch
     }
 
+    /// Returns whether beats arrive faster than one for each call of [`Self::receive`].
+    pub const fn is_busy(&self) -> bool {
+        self.last_read > 1
+    }
+
     /// Reads waiting beats, as many as one turn has time for. Calls `on_beat` with those that have a valid tag, and sends the
     /// answers that it returns.
     ///
@@ -118,6 +126,7 @@ impl BeatSockets {
             until: clock::monotonic(),
             overflows: Vec::new(),
         };
+        self.last_read = 0;
         for ready in self.watch.ready()? {
             let BeatChannel { socket, answers } = &mut self.channels[ready.position];
             let (counters, metrics, forged) = (&self.counters, &self.metrics, &mut self.forged);
@@ -152,6 +161,7 @@ impl BeatSockets {
                     report_wrong_key(datagram, &self.wrong_keys, forged);
                 }
                 counters.count_beat(fate);
+                self.last_read += 1;
             })?;
             socket.flush(answers);
             progress.until = progress.until.min(until);

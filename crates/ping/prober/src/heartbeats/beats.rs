@@ -6,7 +6,7 @@
 //! after it has stopped sending from the first. A renamed host takes over its service as soon as
 //! the heartbeats of its old name are overdue, unless its new name is another target's.
 
-use std::{net::IpAddr, sync::Arc};
+use std::{hint::black_box, net::IpAddr, sync::Arc};
 
 use heartprobe_fleet::{Adopted, BeatsFrom, Part};
 use heartprobe_rows::{engine::Arrival, sessions::Sessions};
@@ -45,6 +45,15 @@ impl Heartbeats {
             }
             None => self.find(beat, source, arrival.at, rows, sessions),
         };
+        if let Some(number) = number {
+            // Side by side, these cache misses take the time of one.
+            let known = self.get(number).map(|known| (known.name, known.arrival));
+            black_box((
+                sessions.row(rows, number).class(),
+                sessions.state(number),
+                known,
+            ));
+        }
         if let Some(service) = number
             && self.get(service).is_some_and(|known| !known.admits(source))
             && !sessions.relays.contain(source)
