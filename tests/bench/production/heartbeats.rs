@@ -28,7 +28,7 @@ use super::{
     hosts::Hosts,
     inventory::Inventory,
     print_incidents,
-    setup::{SCRAPE_INTERVAL, SITE, Setup},
+    setup::{PRIORITY, SCRAPE_INTERVAL, SITE, Setup, with_priority},
     start_alertmanager, start_browser,
 };
 use crate::{
@@ -113,7 +113,11 @@ pub fn start_agents(net: &Net, ring: AnswerRing, hosts: &[IpAddr], services: u32
     let fleet = net.fleet.shared();
     let link = BeatLink::open(fleet, WIRE, net.monitor.shared(), MONITOR);
     let links = vec![link.expect("the queues are free")];
-    Agents::start(fleet, links, ring, hosts, services).expect("the namespace is ours")
+    // They stand for other machines, which a busy monitor cannot silence.
+    with_priority(PRIORITY, || {
+        Agents::start(fleet, links, ring, hosts, services)
+    })
+    .expect("the namespace is ours")
 }
 
 fn measure(
