@@ -36,7 +36,7 @@ use crate::{
     aims::{Aim, Aims, at_most, none},
     fleet::Fleet,
     progress,
-    table::{digits, time},
+    table::{digits, percent, time},
 };
 
 /// The monitor's end of the wire.
@@ -129,6 +129,7 @@ fn measure(
 ) -> Vec<Aim> {
     let sent = || agents.counts().expect("the agents run");
     let (counts, beats) = (setup.daemon.counts(), sent());
+    let began = Instant::now();
     let calm = Footprint::measure(setup, Some(agents));
     calm.print_beside(pings);
     let mut wrong = wrong_verdicts(&setup.daemon, hosts, &HashSet::new());
@@ -150,7 +151,14 @@ fn measure(
     print_incidents(&setup.daemon);
 
     let (counts, beats) = (setup.daemon.counts().since(&counts), sent().since(beats));
+    let delayed = Duration::from_nanos(beats.delay).div_duration_f64(began.elapsed());
     let mut aims = vec![
+        at_most(
+            "heartbeats that the agents had no time for",
+            delayed,
+            0.1,
+            percent,
+        ),
         none("overflow after the start", counts.overflows as usize),
         none("unsent ping", counts.unsent as usize),
         none(

@@ -224,6 +224,7 @@ impl SimulationReport {
     pub fn is_good(&self) -> bool {
         self.lost == 0
             && self.beats.is_good()
+            && self.beats.pace() >= LEAST_PACE
             && self.unsent() == 0
             && self.pace() >= LEAST_PACE
             && self.judge.wrong.is_empty()

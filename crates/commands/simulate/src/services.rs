@@ -111,6 +111,11 @@ impl BeatTraffic {
         self.counts.wrong_acks + self.counts.unacknowledged + self.overflows == 0
     }
 
+    /// Returns the fraction of the scheduled heartbeats that were sent.
+    pub fn pace(self) -> f64 {
+        1.0 - self.counts.delay as f64 / self.time.max(1) as f64
+    }
+
     /// Returns a count as a rate per second.
     pub fn rate(self, count: u64) -> f64 {
         count as f64 * 1e9 / self.time.max(1) as f64
@@ -126,6 +131,7 @@ impl fmt::Display for BeatTraffic {
             acks,
             wrong_acks,
             unacknowledged,
+            ..
         } = self.counts;
         writeln!(
             f,
@@ -140,8 +146,9 @@ impl fmt::Display for BeatTraffic {
         writeln!(f, "overflows  {} after the start", self.overflows)?;
         writeln!(
             f,
-            "agents     {:.2} us of CPU a heartbeat, with the monitor's eBPF",
-            self.cpu * 1e6 / (beats + repeats).max(1) as f64
+            "agents     {:.2} us of CPU a heartbeat, with the monitor's eBPF; pace {:.0}%",
+            self.cpu * 1e6 / (beats + repeats).max(1) as f64,
+            100.0 * self.pace()
         )
     }
 }

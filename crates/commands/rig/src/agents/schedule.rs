@@ -77,6 +77,8 @@ pub struct AgentCounts {
     pub wrong_acks: u64,
     /// Heartbeats that were on the wire, and had no ack when the next one was due.
     pub unacknowledged: u64,
+    /// How far their schedule was delayed, ns. The monitors then had less than the full load.
+    pub delay: u64,
 }
 
 impl AgentCounts {
@@ -89,6 +91,7 @@ impl AgentCounts {
             acks: self.acks - before.acks,
             wrong_acks: self.wrong_acks - before.wrong_acks,
             unacknowledged: self.unacknowledged - before.unacknowledged,
+            delay: self.delay - before.delay,
         }
     }
 }
@@ -180,9 +183,9 @@ impl BeatSchedule {
         let start = self.start.get_or_insert(now);
         let sent =
             u128::from(self.next_turn) * BEAT_INTERVAL.as_nanos() / self.senders.len() as u128;
-        *start = now
-            .saturating_sub((sent + MAX_LAG.as_nanos()) as u64)
-            .max(*start);
+        let delay = (now - *start).saturating_sub((sent + MAX_LAG.as_nanos()) as u64);
+        *start += delay;
+        self.counts.delay += delay;
         let elapsed = u128::from(now - *start);
         let due = (elapsed * self.senders.len() as u128 / BEAT_INTERVAL.as_nanos()) as u64 + 1;
         let turns = self.next_turn..due.min(self.next_turn + MAX_BATCH);
