@@ -3,6 +3,7 @@
 
 use std::cmp::Reverse;
 
+use heartprobe_fleet::mix;
 use probe_common::index::TargetIndex;
 
 use crate::{
@@ -175,7 +176,9 @@ pub fn lossier_parts(
         part.retain(|&host| has(members, host));
         // Reading all other members for each scope would cost quadratic time.
         let stride = (members.len() - part.len()).div_ceil(sample_size(scopes.len()));
-        let others = members.iter().copied().step_by(stride);
+        let others = members
+            .chunks(stride)
+            .map(|run| run[mix(run[0].0.into()) as usize % run.len()]);
         let rest = others.filter(|&host| !has(scope, host));
         if 2 * part.len() > scope.len()
             && let Some((own, true)) = loss(step, &part)
