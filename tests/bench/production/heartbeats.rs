@@ -28,7 +28,7 @@ use super::{
     hosts::Hosts,
     inventory::Inventory,
     print_incidents,
-    setup::{PRIORITY, SCRAPE_INTERVAL, SITE, Setup, with_priority},
+    setup::{PRIORITY, SCRAPE_INTERVAL, Setup, with_priority},
     start_alertmanager, start_browser,
 };
 use crate::{
@@ -78,7 +78,7 @@ pub fn run(plan: &Plan) {
         with_monitor(net, inventory, plan, |setup| {
             let mut aims = measure(setup, hosts, &agents, inventory, &pings);
             if !plan.is_alone {
-                aims.push(one("page for the site", setup.pages.len()));
+                aims.push(one("page for the services", setup.pages.len()));
             }
             aims
         })
@@ -138,6 +138,7 @@ fn measure(
     let zombies = site.filter(|&host| hosts.is_healthy(host)).collect();
     agents.set_faults(hosts.beat_faults(inventory.site_size()));
     setup.pages.clear();
+    setup.symptom = "without agent";
     let killed = Instant::now();
     let mut found = count_zombies(setup, killed, ZOMBIE_TIME);
     wrong.extend(wrong_verdicts(&setup.daemon, hosts, &zombies));
@@ -175,7 +176,7 @@ fn measure(
     aims.extend([
         zombie_time(&found, zombies.len()),
         one(
-            "incident that pages for the site",
+            "incident that pages for the services",
             paging_incidents(&setup.daemon),
         ),
     ]);
@@ -231,14 +232,12 @@ fn zombie_time(found: &[(Duration, f64)], least: usize) -> Aim {
     )
 }
 
-/// Counts the open incidents that page about the site, or about any zombies.
+/// Counts the open incidents that page about dead services.
 fn paging_incidents(daemon: &Daemon<'_>) -> usize {
     let incidents = daemon.json("incidents");
     let incidents = incidents["incidents"].as_array().into_iter().flatten();
     incidents
         .filter(|incident| incident["severity"] == "critical")
-        .filter(|incident| {
-            incident["kind"] == "zombie" || incident["summary"].to_string().contains(SITE)
-        })
+        .filter(|incident| incident["kind"] == "zombie" || incident["kind"] == "service")
         .count()
 }

@@ -38,6 +38,8 @@ pub struct Setup<'a> {
     pub lists: &'a Path,
     /// When each page about the first site arrived.
     pub pages: Vec<SystemTime>,
+    /// What else a page must say to count there.
+    pub symptom: &'static str,
     /// When the first page about the single host arrived.
     pub single_page: Option<SystemTime>,
     pager: TcpListener,
@@ -54,6 +56,7 @@ impl<'a> Setup<'a> {
                 .then(|| Prometheus::start_with_config(&net.monitor, &prometheus_config())),
             lists,
             pages: Vec::new(),
+            symptom: "",
             single_page: None,
             pager,
         }
@@ -64,7 +67,7 @@ impl<'a> Setup<'a> {
         while let Some(left) = end.checked_duration_since(Instant::now()) {
             thread::sleep(left.min(POLL));
             for page in pages(&self.pager) {
-                if page.contains(SITE) {
+                if page.contains(SITE) && page.contains(self.symptom) {
                     self.pages.push(SystemTime::now());
                 } else if page.contains(SINGLE_HOST) {
                     self.single_page.get_or_insert_with(SystemTime::now);
