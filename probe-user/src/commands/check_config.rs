@@ -9,6 +9,7 @@ mod names;
 mod network_cost;
 mod paging;
 mod series;
+mod service_cost;
 mod targets;
 mod traffic;
 
@@ -420,6 +421,9 @@ impl ConfigReport<'_> {
                 f,
                 "heartbeats: {beats} to each monitor, and as much in return if the senders ask for acks"
             )?;
+        }
+        if let Some(cost) = service_cost::describe(config.services(), beats.packets) {
+            writeln!(f, "{cost}")?;
         }
         Ok(())
     }
