@@ -21,8 +21,8 @@ use probe_common::simulation::{HostRole, Simulation};
 use self::{link::AckSocket, schedule::BeatSchedule};
 pub use self::{
     link::{AnswerRing, BeatLink},
-    log::BeatLog,
-    schedule::{AgentCounts, BEAT_INTERVAL, Delivery, Transmission},
+    log::{BEAT_INTERVAL, BeatLog},
+    schedule::{AgentCounts, Delivery, Transmission},
 };
 use crate::usage;
 

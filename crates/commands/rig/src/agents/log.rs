@@ -1,11 +1,15 @@
 //! When each service has really sent heartbeats: the truth for the verdicts on services.
 
-use std::sync::atomic::{
-    AtomicU64,
-    Ordering::{Acquire, Relaxed, Release},
+use std::{
+    sync::atomic::{
+        AtomicU64,
+        Ordering::{Acquire, Relaxed, Release},
+    },
+    time::Duration,
 };
 
-use super::schedule::BEAT_INTERVAL;
+/// The default time between two heartbeats of a service.
+pub const BEAT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A shorter time between two heartbeats is routine, ns.
 const MIN_GAP: u64 = BEAT_INTERVAL.as_nanos() as u64 * 3 / 2;

@@ -21,10 +21,10 @@ use probe_common::{
     wire::{Message, Packet},
 };
 
-use super::{log::BeatLog, service_name};
-
-/// The default time between two heartbeats of a service.
-pub const BEAT_INTERVAL: Duration = Duration::from_secs(5);
+use super::{
+    log::{BEAT_INTERVAL, BeatLog},
+    service_name,
+};
 
 /// An agent sends no repeats to a monitor that has left more heartbeats in a row unanswered.
 const MAX_UNANSWERED: u8 = 3;
