@@ -75,8 +75,14 @@ impl Heartbeats {
         let recheck = known.claim().map(|_| nanos(NAMESAKE_RECHECK));
         let is_planned = known.memory.restart.until(newest.seq) > now;
         let interface = self.beat_interface(context, known, Moment(newest.at));
-        let (mut silence, carried) =
-            silence(context, known, interface, Moment(newest.at), limits, now);
+        let (mut silence, carried) = silence(
+            context,
+            (service, known),
+            interface,
+            Moment(newest.at),
+            limits,
+            now,
+        );
         silence.restarts = known.memory.restart.is_announced_by(newest.seq);
         let answered = self
             .hosts
@@ -260,16 +266,19 @@ fn cause_by_beats(
 /// the monitor could have received a beat by this interface. Also returns what the next run has to carry.
 fn silence(
     context: &Context,
-    known: &ServiceSession,
+    (service, known): (ServiceIndex, &ServiceSession),
     interface: InterfaceIndex,
     last_beat: Moment,
     limits: SilenceLimits,
     now: Moment,
 ) -> (Silence, Option<CarriedSilence>) {
     let host = context.row(known.target);
-    // eBPF receives later beats, but may leave any that asks for an ack to the socket.
-    let needs_socket =
-        known.wants_acks || known.arrival.is_none_or(|arrival| arrival.at >= last_beat);
+    // eBPF receives later beats, but may leave any that asks for an ack to the socket. During a key
+    // rotation, the socket also gets the first beat with the new key.
+    let is_rotating = context.observed.sessions.uses_previous_key(service);
+    let needs_socket = known.wants_acks
+        || is_rotating
+        || known.arrival.is_none_or(|arrival| arrival.at >= last_beat);
     let is_ipv6 = match known.arrival {
         Some(arrival) => arrival.source.is_ipv6(),
         None => host.address().is_some_and(|(ip, _)| ip.v4().is_none()),
