@@ -36,7 +36,7 @@ const MAX_BATCH: u64 = 128;
 const MAX_LAG: Duration = Duration::from_millis(500);
 
 /// A CPU load of 20 %, and 40 % of the memory.
-const HEALTH: u32 = 2_000 << 16 | 4_000;
+const HEALTH: u32 = (2_000 << 16) + 4_000;
 
 /// A heartbeat or a repeat that is due.
 #[derive(Clone, Copy, Debug)]

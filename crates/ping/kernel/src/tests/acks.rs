@@ -210,10 +210,10 @@ fn every_other_beat_is_left_to_the_socket() {
             own.permit(Some(AckPermit {
                 timeout: 1,
                 ..PERMIT
-            }))
+            }));
         }),
         ("another source", |own| {
-            own.frame.source.set_ip(own.frame.destination.ip())
+            own.frame.source.set_ip(own.frame.destination.ip());
         }),
         ("no raw frames", |own| own.row(0).set_hop(HopIndex(2))),
         ("an unresolved neighbour", |own| own.hop = Hop::default()),

@@ -15,7 +15,7 @@ use heartprobe_rows::outages::Port;
 use heartprobe_time::{Moment, nanos};
 use heartprobe_verdicts::{
     cause::Cause,
-    session::{CarriedSilence, RECHECK, Silence, SilenceLimits, judge_polling},
+    session::{CarriedSilence, Silence, SilenceLimits, judge_polling},
     verdict::{Outcome, State},
 };
 use probe_common::{
@@ -59,11 +59,7 @@ impl Heartbeats {
         let observed = &*context.observed;
         let row = observed.sessions.row(observed.table.rows(), service);
         let (before, newest) = (observed.sessions.state(service), row.newest_beat());
-        let known = self.get_mut(service)?;
-        if known.is_hidden && before == State::Unknown {
-            // This poll may be late, and nothing shows when the service stopped being hidden.
-            known.hidden = known.hidden.max(now.saturating_sub(nanos(RECHECK)));
-        }
+        self.get_mut(service)?.extend_hiding(before, now);
         let known = self.get(service)?;
         let (target, is_new) = (known.target, known.is_unchecked(newest));
         let mut limits = known.limits(newest, before);
@@ -74,15 +70,10 @@ impl Heartbeats {
         // No beat of its own wakes a dead service whose sender returns at another address.
         let recheck = known.claim().map(|_| nanos(NAMESAKE_RECHECK));
         let is_planned = known.memory.restart.until(newest.seq) > now;
-        let interface = self.beat_interface(context, known, Moment(newest.at));
-        let (mut silence, carried) = silence(
-            context,
-            (service, known),
-            interface,
-            Moment(newest.at),
-            limits,
-            now,
-        );
+        let last_beat = Moment(newest.at);
+        let interface = self.beat_interface(context, known, last_beat);
+        let (mut silence, carried) =
+            silence(context, (service, known), interface, last_beat, limits, now);
         silence.restarts = known.memory.restart.is_announced_by(newest.seq);
         let answered = self
             .hosts
@@ -129,11 +120,7 @@ impl Heartbeats {
         }
         let is_healthy = after == State::Up && carried.is_none() && !is_hidden;
         let regular = self.regular_beats(service, row, newest, now);
-        let next = match (regular.filter(|_| is_healthy), after) {
-            (Some(beats), _) => Expectation::Regular(beats),
-            (None, State::Critical | State::Unknown) => Expectation::Recovery { seq: newest.seq },
-            (None, _) => Expectation::Nothing,
-        };
+        let next = Expectation::after(after, newest, regular.filter(|_| is_healthy));
         self.plan_check(service, next, again.or(recheck).map(|delay| now + delay));
         if after == State::Dead {
             row.close_session();

@@ -10,7 +10,7 @@ use heartprobe_fleet::{BeatsFrom, Claim, ExpectedService, Service};
 use heartprobe_rows::engine::Arrival;
 use heartprobe_time::{Moment, nanos};
 use heartprobe_verdicts::{
-    session::{SETTLED, Senders, SessionMemory, SilenceLimits},
+    session::{RECHECK, SETTLED, Senders, SessionMemory, SilenceLimits},
     verdict::State,
 };
 use probe_common::{
@@ -255,6 +255,14 @@ impl ServiceSession {
     /// interval, and no beat is missing. A sender that beats once and exits does not qualify.
     pub(super) fn is_running(&self, newest: NewestBeat, now: Moment) -> bool {
         Moment(newest.at).since(self.since) >= self.max_gap(newest) && !self.is_late(newest, now)
+    }
+
+    /// Assumes that a hidden service stayed hidden until a punctual poll before `now`. This poll
+    /// may be late, and nothing shows when the hiding ended.
+    pub(super) fn extend_hiding(&mut self, state: State, now: Moment) {
+        if self.is_hidden && state == State::Unknown {
+            self.hidden = self.hidden.max(now.saturating_sub(nanos(RECHECK)));
+        }
     }
 
     /// Returns whether neither the judge nor the sweep has applied the newest beat.

@@ -6,7 +6,7 @@
 use std::{iter, time::Duration};
 
 use heartprobe_time::{Moment, nanos};
-use heartprobe_verdicts::session::SilenceLimits;
+use heartprobe_verdicts::{session::SilenceLimits, verdict::State};
 use probe_common::{
     index::{ServiceIndex, TargetIndex},
     row::{Row, session::NewestBeat},
@@ -35,6 +35,17 @@ pub(super) enum Expectation {
     Recovery { seq: u32 },
     /// The service is up, and has no timer.
     Regular(RegularBeats),
+}
+
+impl Expectation {
+    /// Returns the expectation for a service that was just judged to be in this state.
+    pub(super) fn after(state: State, newest: NewestBeat, regular: Option<RegularBeats>) -> Self {
+        match (regular, state) {
+            (Some(beats), _) => Self::Regular(beats),
+            (None, State::Critical | State::Unknown) => Self::Recovery { seq: newest.seq },
+            (None, _) => Self::Nothing,
+        }
+    }
 }
 
 /// The beats of a healthy service.

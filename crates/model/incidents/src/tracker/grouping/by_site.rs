@@ -160,7 +160,7 @@ pub fn slow_sites(facts: &Facts<'_>, topic: &Topic, lone: &mut Vec<TargetIndex>)
             machines::split(facts.fleet, topic, &hosts).len() >= MIN_SHARED_HOSTS as usize;
         match slow_site(&sites, site, hosts.len()).filter(|_| is_shared) {
             Some(scope) => {
-                decisions.push(Decision::new(Rule::Immediate, topic, scope.clone(), hosts))
+                decisions.push(Decision::new(Rule::Immediate, topic, scope.clone(), hosts));
             }
             None => lone.extend(hosts),
         }
