@@ -145,12 +145,12 @@ pub fn episode_rate(histories: &[u64]) -> Option<f64> {
     let has_eased = contrast(&all[lost.len()..], &all, histories.len()) > PENALTY;
     if hosts >= LEAST_HOSTS && !has_eased && contrast(episode, &all, histories.len()) < PENALTY {
         // The pings at either end may be from before the fault, or from after the repair.
-        let has_loss = |&count: &u32| count > 0;
-        let (last, first) = (
-            all.iter().position(has_loss)?,
-            all.iter().rposition(has_loss)?,
-        );
-        let (lost, pings) = counts(&all[last..=first]);
+        // A stray loss from before the fault must not stretch it, so the gain finds its start.
+        let last = all.iter().position(|&count| count > 0)?;
+        let (_, lossy) = (last + BLIP..all.len())
+            .map(|first| (gain(&&all[last..=first]), &all[last..=first]))
+            .max_by(|one, other| one.0.total_cmp(&other.0))?;
+        let (lost, pings) = counts(lossy);
         return Some(f64::from(lost) / f64::from(pings));
     }
     // Drop the first and last interval, which were chosen for their loss and may lie only partly within the episode.

@@ -342,3 +342,8 @@ fn gaps_that_recur_count_in_full() {
     // A warning comes first because two gaps are no series yet.
     check(6, day, |opened| opened.len() <= 2);
 }
+
+#[test]
+fn young_loss_is_not_averaged_with_the_minutes_before_it() {
+    check_day(116);
+}

@@ -7,7 +7,7 @@ use heartprobe_fleet::Fleet;
 use heartprobe_incidents::{Incident, IncidentKind, IncidentScope, Measurement, Severity};
 
 use super::{
-    LEARNING,
+    INTERVAL, LEARNING,
     day::{Day, Link},
 };
 
@@ -187,11 +187,11 @@ impl Checker<'_> {
             _ => return Ok(()),
         };
         let age = (LEARNING + self.now).saturating_sub(incident.headline.opened / 1_000);
+        let is_lossy = |link: &Link| link.kind() == Some(IncidentKind::Loss);
         let (mut low, mut high) = (0.0, 0.0);
         for (&site, &hosts) in &sites {
             let mut links: Vec<_> = self.past(site, MEMORY).collect();
             links.dedup();
-            let is_lossy = |link: &Link| link.kind() == Some(IncidentKind::Loss);
             // A site that changes takes a while to move the figure of a wider incident.
             let is_own = incident.headline.total == self.day.size;
             if !links.iter().any(is_lossy)
@@ -205,9 +205,15 @@ impl Checker<'_> {
             low += weight * losses.clone().fold(1.0, f64::min);
             high += weight * losses.fold(0.0, f64::max);
         }
-        // A young figure rests on few pings of each host.
-        let is_young = sites.keys().any(|&site| !self.has_lasted(site, 90));
-        let pings = if is_young { 4 } else { 12 };
+        // Chance depends on how many pings each host has had over a lossy link, up to a minute's.
+        let lossy_seconds = |&site: &u32| self.past(site, self.now).filter(is_lossy).count();
+        let seconds = sites.keys().map(lossy_seconds).min().unwrap_or(0) as u64;
+        let pings = match (sites.keys().all(|&site| self.has_lasted(site, 90)), age) {
+            (true, _) => 12,
+            (false, 0) => (seconds / INTERVAL).clamp(4, 12) as u32,
+            // A young incident may still show the figure that it opened with.
+            (false, _) => 4,
+        };
         let pings = f64::from(pings * incident.affected.max(self.day.size));
         let margin = |loss: f64| (loss / 4.0).max(4.0 * (loss * (1.0 - loss) / pings).sqrt());
         ensure!(
