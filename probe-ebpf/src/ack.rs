@@ -88,11 +88,11 @@ pub fn push_tag(ctx: &XdpContext, tag: u16) -> Result<(), Foreign> {
 /// because XDP sees the ifindex of a bond's member.
 #[inline(always)]
 fn is_link_of(hop: &Hop, datagram: &Datagram, vlan: u16) -> bool {
-    let [a, b, c, d, e, f] = hop.macs[1];
+    let [first, second, rest @ ..] = hop.macs[1];
     hop.interface.is_known()
         && (hop.vlan ^ vlan) & VLAN_ID == 0
-        && datagram.ethernet.read::<0, 2>() == [a, b]
-        && datagram.ethernet.read::<2, 4>() == [c, d, e, f]
+        && datagram.ethernet.read::<0, 2>() == [first, second]
+        && datagram.ethernet.read::<2, 4>() == rest
 }
 
 /// Returns the VLAN tag with which the frame would leave again.
