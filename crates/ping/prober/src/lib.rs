@@ -60,13 +60,6 @@ pub use self::{
 /// How often a new prober checks whether the others have released its targets.
 const SHARE_INTERVAL: Duration = Duration::from_millis(1);
 
-/// A turn takes further steps to a new fleet for so many beats that it has read. Senders repeat
-/// their beats until their services are placed, which would otherwise slow down just that.
-const BEATS_PER_CHANGE: usize = 256;
-
-/// How long after its pings a turn may still take such steps.
-const MAX_CHANGE_TIME: Duration = Duration::from_millis(40);
-
 /// A prober.
 pub struct Prober {
     context: Context,
@@ -172,7 +165,7 @@ impl Prober {
         let now = clock.monotonic();
         self.excuse_pause(now, clock.boot_time());
         self.change(now);
-        let (read, beats) = self.receive(engine)?;
+        let read = self.receive(engine)?;
 
         let now = clock.monotonic();
         self.record_errors(&read, now);
@@ -193,26 +186,17 @@ impl Prober {
         self.confirm(read.pongs_until, engine, clock)?;
         self.try_first_ports(now, engine, clock)?;
         self.check_fitness(now);
-        for _ in 0..beats / BEATS_PER_CHANGE {
-            let later = clock.monotonic();
-            if self.has_settled() || later > now + MAX_CHANGE_TIME {
-                break;
-            }
-            self.change(later);
-        }
         Ok(())
     }
 
-    /// Reads the pongs and beats that wait in the sockets. Also returns the number of beats.
-    fn receive(&mut self, engine: &mut dyn Engine) -> Result<(EngineProgress, usize), EngineError> {
+    /// Reads the pongs and beats that wait in the sockets.
+    fn receive(&mut self, engine: &mut dyn Engine) -> Result<EngineProgress, EngineError> {
         let observed = &*self.context.observed;
         let rows = observed.table.rows();
-        let mut beats = 0;
-        let read = engine.receive(
+        engine.receive(
             &observed.table,
             &self.context.classes,
             &mut |beat, arrival| {
-                beats += 1;
                 if let Some(receiver) = observed.beat_receiver.get()
                     && let Some(answer) = receiver.receive_beat(beat, arrival)
                 {
@@ -221,8 +205,7 @@ impl Prober {
                 self.heartbeats
                     .receive(beat, arrival, rows, &observed.sessions)
             },
-        )?;
-        Ok((read, beats))
+        )
     }
 
     /// Records the overflows of sockets, and the ICMP errors.
