@@ -118,11 +118,11 @@ impl Daemon {
         if self.scale.busy_checks < BUSY_CHECKS {
             return Ok(());
         }
-        if rate_to_share(&self.fleet) == 0.0 {
-            self.scale.busy_checks = 0;
+        if !self.scale.allows_more_than(probers) {
             return Ok(());
         }
-        if !self.scale.allows_more_than(probers) {
+        if rate_to_share(&self.fleet) == 0.0 {
+            self.scale.busy_checks = 0;
             return Ok(());
         }
         if let Err(error) = self.monitor.add_prober() {
