@@ -439,7 +439,7 @@ impl Heartbeats {
     }
 }
 
-/// Returns a hash of a host's address and a service's identity. It takes a seventh of their memory.
+/// Returns a hash of a host's address and a service's identity, to save memory.
 fn address_key(ip: IpAddr, service: u64) -> u32 {
     let Address([high, low]) = ip.into();
     mix(mix(high ^ service) ^ low) as u32

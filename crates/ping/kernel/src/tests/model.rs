@@ -162,7 +162,7 @@ pub enum FrameFate<F> {
     Foreign,
     /// It is counted so, and consumed.
     Consumed(F),
-    /// One or the other: a few of those that are not right go on.
+    /// Either of these: a rate-limited sample of invalid packets also reaches the sockets.
     Limited(F),
 }
 
