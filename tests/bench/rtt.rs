@@ -17,7 +17,7 @@ use heartprobe_tests::{
 
 use crate::{
     Plan,
-    fleet::{Engine, Fleet},
+    fleet::{Engine, Fleet, MOST},
     peers::{blackbox, fping, last_line, ping, smokeping},
     progress,
     round_trips::{Load, RoundTrips},
@@ -27,13 +27,19 @@ use crate::{
 /// Small enough that an idle machine is idle.
 const FLEET: Load = Load::each_second(1_000);
 
+/// The largest fleet at the default interval. Its pings leave in batches, and no peer keeps up.
+const LARGEST_FLEET: Load = Load {
+    hosts: MOST,
+    interval: Duration::from_secs(5),
+};
+
 /// Slow enough that every tool sleeps between two pings.
 const LONE_HOST: Load = Load {
     hosts: 1,
     interval: Duration::from_millis(40),
 };
 
-/// Until each host has had its first ping.
+/// With one interval, the time until each host has had its first verdict.
 const WARM_UP: Duration = Duration::from_millis(1_500);
 
 struct Peer {
@@ -72,11 +78,16 @@ const PEERS: [Peer; 4] = [
     },
 ];
 
-/// Measures and prints the three tables.
+/// Measures and prints the tables.
 pub fn run(plan: &Plan) {
     let window = plan.window;
     let fleet = icmp_table(FLEET, |peer| peer.fleet, window);
     println!("Round-trip times by ICMP: a fleet, each host once a second\n\n{fleet}\n");
+    if plan.sizes.contains(&LARGEST_FLEET.hosts) {
+        let largest = icmp_table(LARGEST_FLEET, |_| None, window);
+        let Load { hosts, interval } = LARGEST_FLEET;
+        println!("Round-trip times by ICMP: {hosts} hosts, every {interval:?}\n\n{largest}\n");
+    }
     let lone = icmp_table(LONE_HOST, |_| Some(LONE_HOST), window);
     let interval = LONE_HOST.interval;
     println!("Round-trip times by ICMP: a lone host, every {interval:?}\n\n{lone}\n");
@@ -117,7 +128,7 @@ fn icmp_table(own: Load, load_of: fn(&Peer) -> Option<Load>, window: Duration) -
         let config = Fleet::config(own.hosts, engine, own.interval, "groups");
         let config = config.replace("timeout:", "probe: icmp, timeout:");
         add_row(&mut table, engine.name(), own, |fleet| {
-            Ok(monitor(fleet, &config, window))
+            Ok(monitor(fleet, &config, own, window))
         });
     }
     for peer in PEERS {
@@ -156,9 +167,9 @@ fn add_row(
     table.add_row(row);
 }
 
-fn monitor(fleet: &Fleet, config: &str, window: Duration) -> RoundTrips {
+fn monitor(fleet: &Fleet, config: &str, load: Load, window: Duration) -> RoundTrips {
     let daemon = Daemon::run(&fleet.net.monitor, config);
-    thread::sleep(WARM_UP);
+    thread::sleep(load.interval + WARM_UP);
     RoundTrips::of_histogram(
         "heartprobe_rtt_seconds",
         window,
@@ -193,7 +204,7 @@ fn signed_udp(fleet: &Fleet, has_xdp: bool, window: Duration) -> Result<RoundTri
         "{keys}{engine}defaults: {{interval: {interval:?}, timeout: {interval:?}}}\n\
          groups: [{{name: fleet, targets: [{HOST}]}}]\n"
     );
-    Ok(monitor(fleet, &config, window))
+    Ok(monitor(fleet, &config, LONE_HOST, window))
 }
 
 /// Keeps one core busy at ordinary priority, until the result is dropped.
