@@ -21,10 +21,10 @@ use crate::{
 };
 
 /// The series of a target take more than this in a scrape.
-const LEAST_BYTES: usize = 300;
+const MIN_BYTES: usize = 300;
 
 /// A ratio above this one is too much, beyond the noise.
-const MOST: f64 = 1.05;
+const MAX_RATIO: f64 = 1.05;
 
 /// How often each build is measured by default.
 const ROUNDS: usize = 5;
@@ -117,7 +117,7 @@ fn compare(plan: &Plan, [one, two]: [Candidate<'_>; 2]) {
                 let noise = noise.map(|(first, second)| first.max(second));
                 // A whole run takes long, above all in an emulator.
                 eprintln!("{figure}: {} / {}", written(second), written(first));
-                if ratio > MOST + noise.unwrap_or(0.0) {
+                if ratio > MAX_RATIO + noise.unwrap_or(0.0) {
                     slower.push(format!("{}, {targets} targets: {figure}", engine.name()));
                 }
                 table.add_row([
@@ -141,9 +141,9 @@ fn compare(plan: &Plan, [one, two]: [Candidate<'_>; 2]) {
         plan.interval.as_secs()
     );
     match slower.as_slice() {
-        [] => println!("Nothing takes more than {MOST} times as much, beyond the noise."),
+        [] => println!("Nothing takes more than {MAX_RATIO} times as much, beyond the noise."),
         slower => println!(
-            "More than {MOST} times as much, beyond the noise:\n* {}",
+            "More than {MAX_RATIO} times as much, beyond the noise:\n* {}",
             slower.join("\n* ")
         ),
     }
@@ -168,7 +168,7 @@ fn measure(
         let begin = Instant::now();
         let mut body = monitor::get(fleet.net.monitor.shared(), "/metrics").expect("it serves");
         let bytes = io::copy(&mut body, &mut io::sink()).expect("it serves") as usize;
-        (bytes > LEAST_BYTES * targets as usize).then(|| begin.elapsed().as_secs_f64())
+        (bytes > MIN_BYTES * targets as usize).then(|| begin.elapsed().as_secs_f64())
     };
     let scrapes = (0..plan.scrapes).map(|_| {
         poll(Duration::from_mins(1), complete).expect("a scrape has series for every target")

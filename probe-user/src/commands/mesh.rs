@@ -11,7 +11,7 @@ use heartprobe_values::table::{Alignment, write_table};
 use super::api::{ApiArgs, query};
 
 /// With more columns, the worst paths are listed in place of a grid.
-const MOST_COLUMNS: usize = 12;
+const MAX_COLUMNS: usize = 12;
 
 /// How many paths and pairs of hosts are listed.
 const LISTED: usize = 20;
@@ -93,7 +93,7 @@ fn show(matrix: &Matrix) -> (String, bool) {
         text += "the mesh has no hosts: it needs targets with probe: heartprobe that match mesh.hosts\n";
     } else if matrix.cells.is_empty() {
         text += "nothing is measured between these zones now: the first results take a minute, and pairs of racks are measured in turn\n";
-    } else if matrix.columns.len() <= MOST_COLUMNS {
+    } else if matrix.columns.len() <= MAX_COLUMNS {
         text += &grid(matrix, "loss", |cell| percent(cell.loss));
         text += "\n";
         text += &grid(matrix, "delay", |cell| delay(cell.delay_seconds));
@@ -123,7 +123,7 @@ fn show(matrix: &Matrix) -> (String, bool) {
 }
 
 fn grid(matrix: &Matrix, title: &str, value: impl Fn(&MatrixCell) -> String) -> String {
-    let mut rows = vec![<[String; MOST_COLUMNS + 1]>::default(); matrix.rows.len() + 1];
+    let mut rows = vec![<[String; MAX_COLUMNS + 1]>::default(); matrix.rows.len() + 1];
     title.clone_into(&mut rows[0][0]);
     for (head, column) in rows[0][1..].iter_mut().zip(&matrix.columns) {
         head.clone_from(&column.name);

@@ -16,11 +16,11 @@ use crate::{
 
 /// Pings a second. fping tells pings apart by 16 bits, and uses a number again after 10 s only: it ends with an error if it runs
 /// out. For the same reason it takes no more than 65,536 hosts.
-const MOST_RATE: u32 = 6_000;
+const MAX_RATE: u32 = 6_000;
 
 /// Pings as many of the fleet as it can for about `window`, once a second each, or as often as it can.
 pub fn measure(fleet: &Fleet, targets: u32, window: Duration) -> Result<Line, String> {
-    let each = 1.0_f64.max(f64::from(targets) / f64::from(MOST_RATE));
+    let each = 1.0_f64.max(f64::from(targets) / f64::from(MAX_RATE));
     let rounds = (window.as_secs_f64() / each).ceil().max(2.0);
     let list = hosts_file(targets);
     let mut command = command(&list, targets, each, rounds);

@@ -15,7 +15,7 @@ use ring::digest::{SHA256, digest};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 /// How many wrong passwords are remembered, and how many networks that they come from.
-const MOST: usize = 1_000;
+const MAX_REMEMBERED: usize = 1_000;
 
 /// The place for checks: one after the other, and from each network one at a time.
 static CHECKS: Semaphore = Semaphore::const_new(1);
@@ -151,7 +151,7 @@ impl CheckedPasswords {
 
 /// Adds one more, and forgets the oldest if there are too many.
 fn push<T>(last: &mut VecDeque<T>, one: T) {
-    if last.len() == MOST {
+    if last.len() == MAX_REMEMBERED {
         last.pop_front();
     }
     last.push_back(one);

@@ -8,7 +8,7 @@ use axum::{
 use serde::Serialize;
 
 /// The longest reason that axum gives, bytes.
-const MOST_REASON: usize = 10_000;
+const MAX_REASON: usize = 10_000;
 
 /// Why a question has no answer: the status, and what to do.
 pub struct Problem(pub StatusCode, pub String);
@@ -54,7 +54,7 @@ pub async fn as_problem(response: Response) -> Response {
         return response;
     }
     let allowed = response.headers().get(header::ALLOW).cloned();
-    let reason = to_bytes(response.into_body(), MOST_REASON).await;
+    let reason = to_bytes(response.into_body(), MAX_REASON).await;
     let reason = reason.unwrap_or_default();
     let reason = String::from_utf8_lossy(&reason);
     let detail = match reason.strip_prefix("Failed to deserialize query string: ") {

@@ -14,10 +14,10 @@ use tokio::{
 use super::processes::{self, Awaited};
 
 /// Maximum number of logged lines per output stream.
-const MOST_LINES: usize = 100;
+const MAX_LINES: usize = 100;
 
 /// The longest line that is logged, bytes. The rest counts as another line.
-const LONGEST_LINE: u64 = 1000;
+const MAX_LINE: u64 = 1000;
 
 /// A command in its own process group. Dropping this before the command exits kills the command and all its descendants.
 #[derive(Debug)]
@@ -99,12 +99,12 @@ async fn first_lines(pipe: impl AsyncRead + Unpin, mut log: impl FnMut(&str)) {
     loop {
         let mut line = Vec::new();
         match (&mut pipe)
-            .take(LONGEST_LINE)
+            .take(MAX_LINE)
             .read_until(b'\n', &mut line)
             .await
         {
             Ok(0) | Err(_) => return,
-            Ok(_) if lines < MOST_LINES => {
+            Ok(_) if lines < MAX_LINES => {
                 log(String::from_utf8_lossy(&line).trim_end());
                 lines += 1;
             }
@@ -129,8 +129,8 @@ mod tests {
             })
             .await;
             assert!(pipe.is_empty());
-            assert_eq!(lines, MOST_LINES);
-            assert!(bytes <= MOST_LINES * LONGEST_LINE as usize);
+            assert_eq!(lines, MAX_LINES);
+            assert!(bytes <= MAX_LINES * MAX_LINE as usize);
         }
     }
 }

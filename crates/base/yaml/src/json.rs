@@ -3,14 +3,14 @@
 
 use serde::de::IgnoredAny;
 
-use super::{Entry, MOST_VALUES, Node, Value};
+use super::{Entry, MAX_VALUES, Node, Value};
 use crate::{
     problem::{Path, Place, Problems},
     syntax::{self, TOO_DEEP, TOO_MANY_VALUES},
 };
 
 /// How deep values can be nested; as in YAML.
-const MOST_DEPTH: usize = 64;
+const MAX_DEPTH: usize = 64;
 
 /// Where the text cannot be read, and why.
 type Refusal = (Place, String);
@@ -94,8 +94,8 @@ impl Cursor<'_> {
         let place = self.place;
         self.values += 1;
         let value = match first {
-            _ if self.values > MOST_VALUES => return Err((place, TOO_MANY_VALUES.into())),
-            _ if depth > MOST_DEPTH => return Err((place, TOO_DEEP.into())),
+            _ if self.values > MAX_VALUES => return Err((place, TOO_MANY_VALUES.into())),
+            _ if depth > MAX_DEPTH => return Err((place, TOO_DEEP.into())),
             b'"' => Value::Text(self.string()),
             b'[' => Value::List(self.items(depth)?),
             b'{' => Value::Map(self.entries(depth)?),

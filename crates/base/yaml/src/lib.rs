@@ -88,10 +88,10 @@ pub enum Format {
 }
 
 /// The maximum number of values in a configuration, or in one item of a list. It suffices for the maximum number of targets.
-const MOST_VALUES: usize = 4 << 20;
+const MAX_VALUES: usize = 4 << 20;
 
 /// The maximum number of keys and values in a list of targets. It allows 28 labels on each target.
-const MOST_LIST_VALUES: usize = 64 << 20;
+const MAX_LIST_VALUES: usize = 64 << 20;
 
 /// Reads a YAML document. A syntax error is the one problem then, since what follows it means nothing.
 pub fn parse(text: &[u8], problems: &Problems) -> Option<Node> {
@@ -138,7 +138,7 @@ fn decode(bytes: &[u8], problems: &Problems) -> Option<String> {
 }
 
 fn parse_tree(text: &str, problems: &Problems) -> Option<Node> {
-    let tree = serde_saphyr::from_str_with_options::<Node>(text, options(text, MOST_VALUES));
+    let tree = serde_saphyr::from_str_with_options::<Node>(text, options(text, MAX_VALUES));
     let mut tree = tree.map_err(|error| report(&error, problems)).ok()?;
     tree.fill(text);
     Some(tree)
@@ -151,7 +151,7 @@ fn parse_items(text: &str, problems: &Problems, each: &mut dyn FnMut(&Node)) -> 
         each,
         is_list: false,
     };
-    let options = options(text, MOST_LIST_VALUES);
+    let options = options(text, MAX_LIST_VALUES);
     let read = serde_saphyr::with_deserializer_from_str_with_options(text, options, |document| {
         document.deserialize_any(&mut items)
     });
@@ -333,7 +333,7 @@ impl<'de> Visitor<'de> for AnyValue {
         let (mut list, mut count) = (Vec::new(), 0);
         while let Some(item) = items.next_element::<Node>()? {
             count += item.count();
-            if count > MOST_VALUES {
+            if count > MAX_VALUES {
                 return Err(A::Error::custom(syntax::TOO_MANY_VALUES));
             }
             list.push(item);
@@ -346,7 +346,7 @@ impl<'de> Visitor<'de> for AnyValue {
         while let Some(key) = entries.next_key::<Spanned<String>>()? {
             let node: Node = entries.next_value()?;
             count += node.count();
-            if count > MOST_VALUES {
+            if count > MAX_VALUES {
                 return Err(A::Error::custom(syntax::TOO_MANY_VALUES));
             }
             map.push(Entry {

@@ -6,7 +6,7 @@ use heartprobe_config as config;
 use heartprobe_yaml::problem::Problems;
 
 /// How often a configuration is checked. Each time a limited number of problems is found, and some hide others.
-const MOST_ROUNDS: usize = 20;
+const MAX_ROUNDS: usize = 20;
 
 /// Turns lines that `check-config` refuses into comments that say why. Each setting and each item of a list must have a line of its
 /// own. Returns the configuration with the problems that are left.
@@ -27,7 +27,7 @@ pub fn comment_refused(config: &str) -> (String, Problems) {
                 is_changed = true;
             }
         }
-        if !is_changed || round == MOST_ROUNDS {
+        if !is_changed || round == MAX_ROUNDS {
             return (text, problems);
         }
         round += 1;

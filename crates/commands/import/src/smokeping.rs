@@ -23,13 +23,13 @@ const DISPLAY_KEYS: [&str; 7] = [
 ];
 
 /// How deep files can include others. One that includes itself would never end.
-const MOST_INCLUDES: usize = 8;
+const MAX_INCLUDES: usize = 8;
 
 /// The most bytes of all included files together. A file counts each time it is included.
-const MOST_INCLUDED_BYTES: usize = 64 << 20;
+const MAX_INCLUDED_BYTES: usize = 64 << 20;
 
 /// The longest line with what `@define` puts into it, bytes. Definitions that contain each other would make it endless.
-const LONGEST_LINE: usize = 1 << 16;
+const MAX_LINE: usize = 1 << 16;
 
 /// The file while it is read.
 #[derive(Default)]
@@ -59,7 +59,7 @@ pub fn read(text: &str, file: &Path, problems: &Problems) -> Vec<ImportedGroup> 
         sections: vec![SmokepingSection::default()],
         ..SmokepingFile::default()
     };
-    if let Err((line, what)) = read.read(text, file, MOST_INCLUDES) {
+    if let Err((line, what)) = read.read(text, file, MAX_INCLUDES) {
         problems.add(Place { line, column: 1 }, problem::Path::Top, what);
     }
     read.end_section();
@@ -91,7 +91,7 @@ impl SmokepingFile {
             } else {
                 for (text, other) in &self.defined {
                     let longer = line.matches(&**text).count() * other.len();
-                    if longer > 0 && line.len() + longer > LONGEST_LINE {
+                    if longer > 0 && line.len() + longer > MAX_LINE {
                         return Err((number, format!("@define {text} makes this line too long")));
                     }
                     line = line.replace(text, other);
@@ -107,16 +107,16 @@ impl SmokepingFile {
         let refusal = |why| format!("cannot read {name}: {why}");
         let Some(includes) = includes.checked_sub(1) else {
             return Err(refusal(format!(
-                "more than {MOST_INCLUDES} files include each other"
+                "more than {MAX_INCLUDES} files include each other"
             )));
         };
-        let left = MOST_INCLUDED_BYTES - self.included_bytes;
+        let left = MAX_INCLUDED_BYTES - self.included_bytes;
         let mut bytes = Vec::new();
         File::open(file)
             .and_then(|file| file.take(left as u64 + 1).read_to_end(&mut bytes))
             .map_err(|error| refusal(error.to_string()))?;
         if bytes.len() > left {
-            let most = MOST_INCLUDED_BYTES >> 20;
+            let most = MAX_INCLUDED_BYTES >> 20;
             return Err(refusal(format!(
                 "the included files are larger than {most} MiB together"
             )));

@@ -199,13 +199,13 @@ fn percent(text: &str) -> Result<u32, String> {
 fn duration(text: &str) -> Result<Duration, String> {
     match parse_duration(text)? {
         Duration::ZERO => Err("must be longer than 0s".into()),
-        long if long > MOST_TIME => Err("must be no more than 1000 days".into()),
+        long if long > MAX_TIME => Err("must be no more than 1000 days".into()),
         duration => Ok(duration),
     }
 }
 
 /// Longer than anybody measures, and short enough for nanoseconds.
-const MOST_TIME: Duration = Duration::from_hours(24_000);
+const MAX_TIME: Duration = Duration::from_hours(24_000);
 
 /// Hosts that are silent together for some time.
 #[derive(Clone, Copy, Debug)]

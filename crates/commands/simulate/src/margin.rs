@@ -9,7 +9,7 @@ use heartprobe_values::duration;
 const FULL_PACE: f64 = 0.98;
 
 /// No estimate exceeds this multiple of the simulated load, because fixed costs and caches make small fleets a poor guide.
-const MOST_FACTOR: f64 = 10.0;
+const MAX_FACTOR: f64 = 10.0;
 
 /// The load of a simulation, and how much of the machine it took.
 #[derive(Clone, Copy, Debug)]
@@ -34,7 +34,7 @@ impl Margin {
     /// Returns the multiple of the load at which no core is idle, or a prober is always busy.
     fn factor(&self) -> f64 {
         let by_cores = 1.0 + self.idle_cores / self.used_cores;
-        MOST_FACTOR.min(by_cores).min(1.0 / self.busiest_prober)
+        MAX_FACTOR.min(by_cores).min(1.0 / self.busiest_prober)
     }
 
     /// Returns a multiple of the fleet, rounded down to two digits.
@@ -58,7 +58,7 @@ impl Margin {
         }
         let factor = self.factor();
         let hosts = self.hosts_times(factor).max(self.hosts);
-        let limit = if factor < MOST_FACTOR { "" } else { " or more" };
+        let limit = if factor < MAX_FACTOR { "" } else { " or more" };
         [
             format!("{factor:.1} times this load{limit}"),
             format!("about {hosts} hosts every {every}; confirm this estimate with --targets"),

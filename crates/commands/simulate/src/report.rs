@@ -25,10 +25,10 @@ use super::{
 const LISTED: usize = 20;
 
 /// A monitor that sends a smaller share of its configured pings cannot keep up.
-const LEAST_PACE: f64 = 0.9;
+const MIN_PACE: f64 = 0.9;
 
 /// A monitor that takes longer to stop fails the test.
-const LONGEST_STOP: Duration = Duration::from_secs(5);
+const MAX_STOP: Duration = Duration::from_secs(5);
 
 /// All counters at one moment.
 #[derive(Clone, Debug, Default)]
@@ -224,13 +224,13 @@ impl SimulationReport {
     pub fn is_good(&self) -> bool {
         self.lost == 0
             && self.beats.is_good()
-            && self.beats.pace() >= LEAST_PACE
+            && self.beats.pace() >= MIN_PACE
             && self.unsent() == 0
-            && self.pace() >= LEAST_PACE
+            && self.pace() >= MIN_PACE
             && self.judge.wrong.is_empty()
             && self.judge.late.is_empty()
             && self.judge.unknown.is_empty()
-            && self.stop.is_some_and(|time| time <= LONGEST_STOP)
+            && self.stop.is_some_and(|time| time <= MAX_STOP)
     }
 
     fn unsent(&self) -> u64 {
@@ -426,7 +426,7 @@ impl SimulationReport {
         let took = self.stop.map(|time| short(time.as_secs_f64()));
         writeln!(
             f,
-            "stop       the monitor {} (limit: {LONGEST_STOP:?})",
+            "stop       the monitor {} (limit: {MAX_STOP:?})",
             took.map_or("did not stop".into(), |time| format!("took {time} to stop"))
         )
     }

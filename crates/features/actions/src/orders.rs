@@ -32,14 +32,14 @@ use crate::{
 const FIRST_RETRY: Duration = Duration::from_secs(1);
 
 /// The longest time between two attempts.
-const LONGEST_RETRY: Duration = Duration::from_mins(5);
+const MAX_RETRY: Duration = Duration::from_mins(5);
 
 /// After so many attempts, which take some six hours, an order is given up. A webhook may be a
 /// pager, so its start is retried for as long as the outage lasts.
-const MOST_ATTEMPTS: u32 = 100;
+const MAX_ATTEMPTS: u32 = 100;
 
 /// The maximum number of attempts while another rule waits for these orders.
-const MOST_HURRIED_ATTEMPTS: u32 = 5;
+const MAX_HURRIED_ATTEMPTS: u32 = 5;
 
 /// A rule keeps orders for so many targets at a time, which bounds memory and disk.
 const MOST_TARGETS: usize = 10_000;
@@ -116,7 +116,7 @@ impl Orders {
             all: BTreeMap::new(),
             depth,
             delivers_all,
-            most_attempts: MOST_ATTEMPTS,
+            most_attempts: MAX_ATTEMPTS,
             receiver: None,
             repeats_ends: false,
             is_rescued: false,
@@ -141,12 +141,12 @@ impl Orders {
 
     /// Limits retries to about 15 seconds, because another rule waits for these orders.
     pub const fn hurry(&mut self) {
-        self.most_attempts = MOST_HURRIED_ATTEMPTS;
+        self.most_attempts = MAX_HURRIED_ATTEMPTS;
     }
 
     /// Returns whether the orders of another rule wait for these.
     pub const fn is_hurried(&self) -> bool {
-        self.most_attempts == MOST_HURRIED_ATTEMPTS
+        self.most_attempts == MAX_HURRIED_ATTEMPTS
     }
 
     /// Adds an order at `now`. Returns how many were dropped for it.
@@ -366,7 +366,7 @@ impl Orders {
             && (scheduled.attempts + 1 < self.most_attempts || is_open_page)
         {
             let doubled = FIRST_RETRY * (1 << scheduled.attempts.min(16));
-            let longest = repeat.unwrap_or(LONGEST_RETRY).min(LONGEST_RETRY);
+            let longest = repeat.unwrap_or(MAX_RETRY).min(MAX_RETRY);
             scheduled.attempts += 1;
             scheduled.due = after(doubled.min(longest).mul_f64(0.5 + jitter / 2.0));
             if is_unreached(result) && scheduled.orders.newest.incident.is_some() {

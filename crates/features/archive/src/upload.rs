@@ -44,9 +44,9 @@ const AUDIT_SLICE: Duration = Duration::from_secs(1);
 /// A monitor whose clock is far ahead would move the cursor beyond everything that follows.
 const CLOCK_TOLERANCE: Duration = Duration::from_mins(5);
 
-/// The sums of today are rewritten after this time for each of their rows, and at least every `LONGEST_PAUSE`.
+/// The sums of today are rewritten after this time for each of their rows, and at least every `MAX_PAUSE`.
 const PAUSE_PER_ROW: Duration = Duration::from_millis(20);
-const LONGEST_PAUSE: Duration = Duration::from_mins(1);
+const MAX_PAUSE: Duration = Duration::from_mins(1);
 
 const CURSOR: &str = "
     SELECT json_build_array(heartprobe_data.to_ms(now()), coalesce(heartprobe_data.to_ms(archived), 0),
@@ -194,7 +194,7 @@ impl<'a> Upload<'a> {
         if Instant::now() >= self.sums_due && archived <= now {
             let rows = self.compare_sums(recent..now, &coverage, now).await?;
             self.sums_due =
-                Instant::now() + (PAUSE_PER_ROW * rows.unwrap_or(0) as u32).min(LONGEST_PAUSE);
+                Instant::now() + (PAUSE_PER_ROW * rows.unwrap_or(0) as u32).min(MAX_PAUSE);
         }
         self.continue_audit(recent).await
     }

@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// So many certificates can open an incident, in the order of their expiry. More would use up the room for those of dead hosts.
-const MOST_REPORTED: usize = 500;
+const MAX_REPORTED: usize = 500;
 
 /// A certificate that expired longer ago opens no incident. Only `insecure_skip_verify` accepts it, and no outage is ahead.
 const LONG_EXPIRED: Duration = Duration::from_hours(14 * 24);
@@ -40,7 +40,7 @@ pub fn expiring(
         .collect();
     let reported = findings.iter_mut().filter(|finding| !finding.is_explained);
     reported
-        .skip(MOST_REPORTED)
+        .skip(MAX_REPORTED)
         .for_each(|finding| finding.is_explained = true);
     findings
 }

@@ -23,7 +23,7 @@ const MIXED_INTERVALS: u32 = 240;
 
 /// The limits of an interval in these times, and of the whole time. Certificates are collected once a second.
 const SHORTEST_INTERVAL: Duration = Duration::from_secs(1);
-const LONGEST_RENEWAL: Duration = Duration::from_hours(1);
+const MAX_RENEWAL: Duration = Duration::from_hours(1);
 
 /// A new certificate waits one interval for its other targets, because the labels of an incident are fixed when it opens. It waits
 /// at most the first of these times, and then the second one for the other monitors.
@@ -121,7 +121,7 @@ impl Entry {
                 } else {
                     RENEWAL_INTERVALS
                 };
-                let wait = (interval.max(SHORTEST_INTERVAL) * intervals).min(LONGEST_RENEWAL);
+                let wait = (interval.max(SHORTEST_INTERVAL) * intervals).min(MAX_RENEWAL);
                 now < *self.replaced.get_or_insert(now) + wait
             }
         }

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use crate::{board::CertificateBoard, inventory::Sightings};
 
 /// How many changes of each kind precede one ballot, so that they do not delay votes. Their keys fit into one message.
-const MOST_CHANGES: usize = 1_000;
+const MAX_CHANGES: usize = 1_000;
 
 /// A change of the sender's sightings. Targets are given by their keys.
 #[derive(Serialize, Deserialize)]
@@ -61,12 +61,12 @@ impl Announcer for CertificateAnnouncer<'_> {
 /// Returns the next changes that turn `told` into `own`, and applies them to `told`.
 fn tell(own: &Sightings, told: &mut Sightings) -> Vec<Change> {
     let gone = told.extract_if(|key, _| !own.contains_key(key));
-    let gone: Vec<_> = gone.take(MOST_CHANGES).map(|(key, _)| key).collect();
+    let gone: Vec<_> = gone.take(MAX_CHANGES).map(|(key, _)| key).collect();
     let new = own
         .iter()
         .filter(|&(key, shown)| told.get(key) != Some(shown));
     let mut by_certificate = HashMap::new();
-    for (&key, shown) in new.take(MOST_CHANGES).collect::<Vec<_>>() {
+    for (&key, shown) in new.take(MAX_CHANGES).collect::<Vec<_>>() {
         told.insert(key, shown.clone());
         let fingerprint = shown.as_ref().map(|certificate| certificate.fingerprint);
         by_certificate

@@ -31,7 +31,7 @@ use self::{reports::IncomingOutput, survey::Survey};
 use crate::{Coverage, JobRecord, WallClock, job::Job};
 
 /// A longer time between two calls of [`JobBoard::listen`] means that the monitor was paused.
-const LONGEST_PAUSE: Duration = Duration::from_secs(10);
+const MAX_PAUSE: Duration = Duration::from_secs(10);
 
 /// What outlives the monitor.
 #[derive(Debug, Default)]
@@ -217,7 +217,7 @@ impl JobBoard {
     }
 
     fn extend(&self, coverage: &mut Coverage, now: u64) {
-        let is_paused = now.saturating_sub(coverage.end()) >= LONGEST_PAUSE.as_millis() as u64;
+        let is_paused = now.saturating_sub(coverage.end()) >= MAX_PAUSE.as_millis() as u64;
         coverage.extend(now, self.is_listening.load(Relaxed) && !is_paused);
     }
 

@@ -31,10 +31,10 @@ keys!(
 );
 
 /// The maximum number of entries.
-const MOST: usize = 10_000;
+const MAX_JOBS: usize = 10_000;
 
 /// The maximum number of jobs, each host of a selector counting as one. Each has eight series, and up to 5 kB of saved runs.
-pub(super) const MOST_WITH_HOSTS: usize = 50_000;
+pub(super) const MAX_WITH_HOSTS: usize = 50_000;
 
 /// The range of `failed_after`. That many runs must fit into a record, beside those that have not ended.
 const FAILURES: RangeInclusive<usize> = 1..=10;
@@ -59,7 +59,7 @@ pub struct JobSettings {
     pub tokens: BeatTokens,
 }
 
-/// The jobs beyond [`MOST_WITH_HOSTS`].
+/// The jobs beyond [`MAX_WITH_HOSTS`].
 #[derive(Debug, Default)]
 pub(crate) struct Excess {
     /// By the name of the job, on how many hosts it is not watched.
@@ -76,7 +76,7 @@ impl fmt::Display for Excess {
         };
         write!(
             f,
-            "{} jobs are not watched ({}{others}), because at most {MOST_WITH_HOSTS} are allowed; narrow the hosts of jobs",
+            "{} jobs are not watched ({}{others}), because at most {MAX_WITH_HOSTS} are allowed; narrow the hosts of jobs",
             self.hosts.values().sum::<u64>(),
             names.join(", ")
         )
@@ -113,7 +113,7 @@ impl JobSettings {
                 if has_own_entry || !ids.insert(job.id()) {
                     continue;
                 }
-                if jobs.len() == MOST_WITH_HOSTS {
+                if jobs.len() == MAX_WITH_HOSTS {
                     *excess
                         .get_or_insert_default()
                         .hosts
@@ -221,8 +221,8 @@ fn read(top: &TopKeys<'_>) -> JobSettings {
     let mut tokens = BeatTokens::new(read_secret(&top.url_secret_file).as_deref());
     let (mut jobs, mut selected, mut ids) = (Vec::new(), Vec::new(), HashSet::new());
     for (index, item) in top.jobs.items().enumerate() {
-        if index == MOST {
-            item.report(format!("at most {MOST} jobs are allowed"));
+        if index == MAX_JOBS {
+            item.report(format!("at most {MAX_JOBS} jobs are allowed"));
             break;
         }
         let Some(keys) = JobKeys::read(&item) else {

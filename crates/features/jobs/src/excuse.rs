@@ -26,7 +26,7 @@ use crate::{Coverage, JobRecord, JobSchedule, Run};
 pub(crate) const RETRIES: Duration = Duration::from_secs(9);
 
 /// The minimum number of earlier runs from which a job's usual reporting time is estimated.
-const LEAST_RUNS: usize = 3;
+const MIN_RUNS: usize = 3;
 
 /// A report can differ from all earlier ones by at least this, ms.
 const JITTER: i64 = 2_000;
@@ -97,7 +97,7 @@ impl Excuses<'_> {
 
 /// Returns when a report is likely, if enough earlier ones show that.
 fn usual(origin: u64, earlier: &[i64]) -> Option<Range<u64>> {
-    if earlier.len() < LEAST_RUNS {
+    if earlier.len() < MIN_RUNS {
         return None;
     }
     let (least, most) = (*earlier.iter().min()?, *earlier.iter().max()?);

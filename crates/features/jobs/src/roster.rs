@@ -23,7 +23,7 @@ use tokio::{sync::Notify, time::sleep};
 use crate::{
     JobRecord,
     board::JobBoard,
-    config::{Excess, JobSettings, MOST_WITH_HOSTS},
+    config::{Excess, JobSettings, MAX_WITH_HOSTS},
     job::{Job, namesake_warning},
     maintenance,
 };
@@ -218,7 +218,7 @@ impl Inputs {
                 job => jobs.extend(job.map(Arc::new)),
             }
         }
-        jobs.truncate(MOST_WITH_HOSTS);
+        jobs.truncate(MAX_WITH_HOSTS);
         board.configure_in(fleet, &jobs, now);
         self.find_namesakes(&jobs, now);
         self.departed.retain(|id, (record, left)| {

@@ -13,7 +13,7 @@ use serde::Deserialize;
 use crate::{DamagedFiles, Summary, TIERS, Tier, read::scan};
 
 /// Less loss than this is noise: a stray lost ping must not rank a host before a slow one.
-const LEAST_LOSS: f64 = 0.001;
+const MIN_LOSS: f64 = 0.001;
 
 /// A change of the median is relative to at least this delay (ns), because a short path often
 /// doubles without harm.
@@ -102,7 +102,7 @@ impl Totals {
 
     /// Returns a number that is higher for series that come earlier.
     fn weight(&self, order: Order) -> i128 {
-        let loss = Some(self.loss()).filter(|&loss| loss >= LEAST_LOSS);
+        let loss = Some(self.loss()).filter(|&loss| loss >= MIN_LOSS);
         let score = match order {
             Order::Worst => self.down() + (1.0 - self.down()) * loss.unwrap_or(0.0),
             Order::Slowest => 0.0,

@@ -34,7 +34,7 @@ const PERIOD: Duration = Duration::from_secs(5);
 const LARGE_PERIOD: Duration = Duration::from_secs(20);
 
 /// A minute with fewer seconds of samples is a gap: right after a start, only hosts that lost nothing have a verdict.
-const LEAST_SAMPLED: Duration = Duration::from_secs(15);
+const MIN_SAMPLED: Duration = Duration::from_secs(15);
 
 /// How long the end of the monitor waits for the last minute to be written.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -105,7 +105,7 @@ impl Recording {
         let series = self
             .sampler
             .take((sampled as f64 / TIERS[0].step as f64).min(1.0));
-        if sampled < LEAST_SAMPLED.as_secs() {
+        if sampled < MIN_SAMPLED.as_secs() {
             return;
         }
         let written = self.store.append(time, &series);

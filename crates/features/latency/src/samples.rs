@@ -5,7 +5,7 @@ use heartprobe_rows::packed_rtt::PackedRtt;
 use crate::{PERCENTILES, Summary};
 
 /// The maximum number of round-trip times per step. Beyond it, a random sample is kept.
-const MOST_RTTS: usize = 1_024;
+const MAX_RTTS: usize = 1_024;
 
 /// The samples of one host in a minute.
 const RTTS_PER_HOST: usize = 12;
@@ -58,7 +58,7 @@ impl Samples {
         {
             self.rtts.push(PackedRtt::new(rtt.into()));
         }
-        if self.rtts.len() >= MOST_RTTS {
+        if self.rtts.len() >= MAX_RTTS {
             self.rtts.sort_unstable();
             let mut is_kept = false;
             self.rtts.retain(|_| {

@@ -31,7 +31,7 @@ const HEADER: u64 = 12;
 const PAGE: usize = 4_096;
 
 /// A damaged header must not use up the memory.
-const MOST_COLUMNS: usize = 1 << 22;
+const MAX_COLUMNS: usize = 1 << 22;
 
 /// The name of a segment.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -116,7 +116,7 @@ impl SegmentName {
         let mut header = [0; HEADER as usize];
         file.read_exact_at(&mut header, 0).ok()?;
         let columns = u32::from_le_bytes(header.strip_prefix(&MAGIC)?.try_into().ok()?) as usize;
-        (1..=MOST_COLUMNS).contains(&columns).then_some(Segment {
+        (1..=MAX_COLUMNS).contains(&columns).then_some(Segment {
             file,
             tier,
             first: self.first,

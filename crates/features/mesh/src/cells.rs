@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// The maximum number of cells per leaf. It bounds the memory that an agent can use up by reporting hosts that are not its peers.
-const MOST_OF_LEAF: usize = 256;
+const MAX_OF_LEAF: usize = 256;
 
 /// The usual delay of a path that is not measured any more is kept for so many periods.
 const REMEMBERED: u32 = 8_640;
@@ -163,7 +163,7 @@ impl Cells {
             .iter()
             .position(|cell| cell.to == to)
             .unwrap_or(row.len());
-        if at == row.len() && at < MOST_OF_LEAF {
+        if at == row.len() && at < MAX_OF_LEAF {
             let baseline = self.baselines.get(&route_key(zones, from, to));
             row.reserve_exact(1);
             row.push(Cell {

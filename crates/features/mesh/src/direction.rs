@@ -5,10 +5,10 @@ use heartprobe_mesh_agent::wire::Arrival;
 use crate::{evidence::Evidence, hosts::HostId, suspect::Suspect};
 
 /// The minimum number of pings for a conclusion.
-const LEAST_PINGS: f32 = 20.0;
+const MIN_PINGS: f32 = 20.0;
 
 /// The absence of losses shows something only if so many were expected.
-const LEAST_EXPECTED: f32 = 6.0;
+const MIN_EXPECTED: f32 = 6.0;
 
 /// The pings that have crossed a suspect, by side.
 #[derive(Clone, Copy, Debug, Default)]
@@ -52,7 +52,7 @@ impl OneWay {
     pub fn broken_side(&self, loss: f32) -> Option<usize> {
         let rates = [0, 1].map(|side| {
             let sent = self.sent[side];
-            (sent >= LEAST_PINGS && sent * loss >= LEAST_EXPECTED)
+            (sent >= MIN_PINGS && sent * loss >= MIN_EXPECTED)
                 .then(|| self.lost[side] / sent / loss)
         });
         match rates.map(|rate| rate.map(|rate| (rate < 0.15, rate > 0.8))) {

@@ -28,7 +28,7 @@ use crate::{
 /// The datagrams per system call, and the calls per socket and pass. A full pass must take much longer than the pause after it,
 /// or a backlog would never be cleared.
 const BATCH: usize = 64;
-const MOST_READS: usize = 256;
+const MAX_READS: usize = 256;
 
 /// The pause after a pass that had work, in which reports gather into batches.
 const GATHER: Duration = Duration::from_millis(3);
@@ -38,7 +38,7 @@ const GATHER: Duration = Duration::from_millis(3);
 const BUFFER: usize = 64 << 20;
 
 /// With more sites there are no series for their pairs.
-const MOST_SITES: usize = 64;
+const MAX_SITES: usize = 64;
 
 /// After the zones are rebuilt, the next rebuild waits this multiple of the time that it took.
 const ARRANGE_PAUSE: u64 = 50;
@@ -212,7 +212,7 @@ impl MeshDriver {
             watched: &watched,
         };
         if mesh.tick(&tick) {
-            self.sites = mesh.sites(MOST_SITES).map(Arc::new);
+            self.sites = mesh.sites(MAX_SITES).map(Arc::new);
         }
         let fleet = mesh.fleet();
         let reaches = mesh.reaches().filter_map(|reach| {
@@ -236,7 +236,7 @@ impl MeshDriver {
     fn receive(&mut self, mesh: &mut Mesh) -> bool {
         let mut has_received = false;
         for socket in &self.sockets {
-            for _ in 0..MOST_READS {
+            for _ in 0..MAX_READS {
                 let Ok(count) = socket.receive(&mut self.inbox) else {
                     // Without a pause, an error that lasts would take a core.
                     has_received = true;

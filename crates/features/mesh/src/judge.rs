@@ -39,13 +39,13 @@ const SLOW: Thresholds = Thresholds {
 };
 
 /// A lossy path has lost at least so many pings,
-const LEAST_LOST: f32 = 12.0;
+const MIN_LOST: f32 = 12.0;
 
 /// spread over so many periods of the window. A short interruption touches up to three.
 const LOSSY_PERIODS: usize = 4;
 
 /// The direction is looked for on so many paths, because each costs time for every report.
-const MOST_DIRECTED: usize = 8;
+const MAX_DIRECTED: usize = 8;
 
 /// Pairs of zones are pinned if one has at most so many leaves. Larger ones are covered in every turn.
 const PINNED_LEAVES: usize = 4;
@@ -167,7 +167,7 @@ impl Judge {
         }
         let from = |arrival: &Arrival| Some((evidence.zones.of_tag(arrival.zone)?, *arrival));
         let arrivals: Vec<_> = arrivals.iter().filter_map(from).collect();
-        for case in self.cases.iter_mut().take(MOST_DIRECTED) {
+        for case in self.cases.iter_mut().take(MAX_DIRECTED) {
             case.one_way.add(case.suspect, evidence, host, &arrivals);
         }
     }
@@ -429,7 +429,7 @@ fn failures(
             counts_pings: true,
             rate: evidence.settings.loss_threshold,
             contending_rate: evidence.settings.loss_threshold / 2.0,
-            failures: LEAST_LOST,
+            failures: MIN_LOST,
             noise: evidence.settings.loss_threshold / 10.0,
         },
         IncidentKind::Slow => SLOW,
@@ -458,7 +458,7 @@ fn onset(
                 .iter()
                 .flat_map(|(_, link)| &link.lost[1..])
                 .filter(|&&lost| lost > 0);
-            let is_spread = is_known || reports.count() as f32 >= LEAST_LOST;
+            let is_spread = is_known || reports.count() as f32 >= MIN_LOST;
             let lasts = is_spread && periods.len() >= least && periods.first()?.0 <= 2;
             lasts.then_some(evidence.round - periods.last()?.0 as u32 * PERIOD)
         }

@@ -10,7 +10,7 @@ use crate::hosts::HostId;
 pub(crate) const WINDOW: usize = 6;
 
 /// Beyond so many links only a sample is kept.
-const MOST: usize = 110_000;
+const MAX_LINKS: usize = 110_000;
 
 /// What a report says of a link is current for so many rounds.
 const CURRENT: u32 = PERIOD + 1;
@@ -72,7 +72,7 @@ impl Links {
 
     /// Returns a link, which is created unless it is left out of the sample.
     pub fn entry(&mut self, ends: [HostId; 2], round: u32) -> Option<&mut Link> {
-        if self.all.len() >= MOST {
+        if self.all.len() >= MAX_LINKS {
             self.sampling += 1;
             self.all.retain(|&ends, _| is_sampled(ends, self.sampling));
         }
@@ -90,7 +90,7 @@ impl Links {
             link.lost[0] = 0;
             link.lost != [0; WINDOW + 1] || link.is_slow(round)
         });
-        if self.all.len() < MOST / 8 {
+        if self.all.len() < MAX_LINKS / 8 {
             self.sampling = self.sampling.saturating_sub(1);
             self.all.shrink_to(2 * self.all.len());
         }

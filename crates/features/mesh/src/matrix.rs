@@ -21,7 +21,7 @@ use crate::{
 const PERIODS: usize = 3;
 
 /// How many pairs of hosts are listed.
-const MOST_PAIRS: usize = 100;
+const MAX_PAIRS: usize = 100;
 
 /// The paths from the parts of one zone to the parts of another.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -321,7 +321,7 @@ impl Mesh {
                 slow_seconds: link.is_slow(*round).then(|| seconds(link.delay as f32)),
             })
         });
-        pairs.take(MOST_PAIRS).collect()
+        pairs.take(MAX_PAIRS).collect()
     }
 }
 

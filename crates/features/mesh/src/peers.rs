@@ -24,7 +24,7 @@ pub(crate) const TURN: u64 = 300;
 const SPLIT: usize = 16;
 
 /// A host gets at most so many further peers for paths in trouble.
-const MOST_PINNED: usize = 2;
+const MAX_PINNED: usize = 2;
 
 /// The choice of peers for one host.
 pub(crate) struct PeerChoice<'a> {
@@ -59,7 +59,7 @@ impl<'a> PeerChoice<'a> {
             hosts,
             host,
             draws: Vec::with_capacity(count as usize),
-            peers: Vec::with_capacity(count as usize + MOST_PINNED),
+            peers: Vec::with_capacity(count as usize + MAX_PINNED),
         };
         let leaf = hosts[host].zone;
         let has_siblings =
@@ -84,7 +84,7 @@ impl<'a> PeerChoice<'a> {
             }
         }
         let pinned = pins.iter().filter(|[from, _]| zones.contains(*from, leaf));
-        for &[from, to] in pinned.take(MOST_PINNED) {
+        for &[from, to] in pinned.take(MAX_PINNED) {
             choice.add_in(from, to, u64::from(leaf - zones[from].leaves.start), 0);
         }
         choice.resolve();

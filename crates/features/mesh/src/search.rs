@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// The limit of findings in one search.
-const MOST_FINDINGS: usize = 100;
+const MAX_FINDINGS: usize = 100;
 
 /// A suspect must fail at least this fraction as badly as the worst one; for a known suspect half of that suffices.
 const COMPARABLE: f32 = 0.7;
@@ -176,8 +176,8 @@ impl<'a> Search<'a> {
         search.count_trials(&cells, None);
         let mut findings = Vec::new();
         // A host that only reports failures costs a step, too.
-        for _ in 0..2 * MOST_FINDINGS {
-            let Some((at, is_confirmed)) = search.best().filter(|_| findings.len() < MOST_FINDINGS)
+        for _ in 0..2 * MAX_FINDINGS {
+            let Some((at, is_confirmed)) = search.best().filter(|_| findings.len() < MAX_FINDINGS)
             else {
                 break;
             };

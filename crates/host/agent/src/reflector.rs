@@ -57,7 +57,7 @@ pub const OPTIONS: SocketOptions = SocketOptions {
 };
 
 /// Maximum number of batches read from one socket before the next socket's turn.
-const MOST_READS: usize = 16;
+const MAX_READS: usize = 16;
 
 /// The longest time between two turns of the loop.
 const IDLE: Duration = Duration::from_secs(1);
@@ -203,7 +203,7 @@ fn serve(
         let readers = sockets.iter().chain(&stamp.sockets);
         wait(readers, waker, ends.fold(idle, Moment::min))?;
         for (number, (socket, witness)) in sockets.iter().zip(&mut witnesses).enumerate() {
-            for _ in 0..MOST_READS {
+            for _ in 0..MAX_READS {
                 let count = socket.receive(&mut inbox)?;
                 answer(
                     (number, socket),

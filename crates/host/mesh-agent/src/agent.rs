@@ -42,8 +42,8 @@ const STALL: Duration = Duration::from_millis(500);
 const FRESH: Duration = Duration::from_secs(5);
 
 /// The limits of sessions and peers. A cluster has up to 50 monitors.
-const MOST_SESSIONS: usize = 64;
-const MOST_PEERS: usize = 48;
+const MAX_SESSIONS: usize = 64;
+const MAX_PEERS: usize = 48;
 
 /// Maximum number of invitations answered per second.
 const INVITATIONS: u64 = 64;
@@ -204,7 +204,7 @@ impl MeshAgent {
             self.next_round = self.next_round.max(now);
         }
         let old = known.map(|at| self.sessions.remove(at));
-        if self.sessions.len() == MOST_SESSIONS {
+        if self.sessions.len() == MAX_SESSIONS {
             self.sessions.remove(0);
         }
         // Agents that are invited together must not report together.
@@ -232,7 +232,7 @@ impl MeshAgent {
                     .peers
                     .iter()
                     .any(|peer| peer.address.ip() == address.ip());
-                if is_listed || self.peers.len() == MOST_PEERS {
+                if is_listed || self.peers.len() == MAX_PEERS {
                     continue;
                 }
                 let kept = known.extract_if(.., |peer| peer.address == address).next();

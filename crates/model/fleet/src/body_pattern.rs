@@ -25,7 +25,7 @@ use regex_syntax::hir::{Hir, HirKind};
 use crate::relabel::from_go;
 
 /// The memory for building one automaton, bytes. It also limits the time that this takes.
-const MOST_MEMORY: usize = 2 << 20;
+const MAX_MEMORY: usize = 2 << 20;
 
 /// The longest [`expanded_length`] without an automaton. It bounds the work for each byte.
 const MAX_LENGTH: usize = 300;
@@ -103,7 +103,7 @@ impl BodyPattern {
         })?;
         let config = thompson::Config::new()
             .which_captures(WhichCaptures::None)
-            .nfa_size_limit(Some(MOST_MEMORY));
+            .nfa_size_limit(Some(MAX_MEMORY));
         let nfa = thompson::Compiler::new()
             .configure(config)
             .build_from_hir(&syntax);
@@ -192,7 +192,7 @@ impl Automaton {
     /// Visits every state of a lazy DFA. Returns `None` if they do not fit into its cache.
     fn build(nfa: NFA) -> Option<Self> {
         let config = DFA::config()
-            .cache_capacity(MOST_MEMORY)
+            .cache_capacity(MAX_MEMORY)
             .minimum_cache_clear_count(Some(0));
         let dfa = DFA::builder().configure(config).build_from_nfa(nfa).ok()?;
         let (mut cache, classes) = (dfa.create_cache(), dfa.byte_classes());

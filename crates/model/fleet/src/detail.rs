@@ -13,7 +13,7 @@ pub enum Detail {
 }
 
 /// Above this number of targets, a typical Prometheus should not store up to 17 series for each target that is up.
-const MOST_IN_DETAIL: usize = 100_000;
+const MAX_IN_DETAIL: usize = 100_000;
 
 impl Detail {
     /// All values with their words in the configuration.
@@ -25,7 +25,7 @@ impl Detail {
 
     /// Returns the default for this number of targets.
     pub const fn of(targets: usize) -> Self {
-        if targets > MOST_IN_DETAIL {
+        if targets > MAX_IN_DETAIL {
             Self::Exceptions
         } else {
             Self::All

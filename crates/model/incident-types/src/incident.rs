@@ -444,12 +444,12 @@ pub struct LabelValues(BTreeMap<String, BTreeSet<String>>);
 
 impl LabelValues {
     /// A label with more values counts as having all: a needless message is better than a missing one.
-    const MOST: usize = 64;
+    const MAX_VALUES: usize = 64;
 
     /// Adds a label of a host.
     pub fn insert(&mut self, name: &str, value: &str) {
         match self.0.get_mut(name) {
-            Some(values) if values.len() > Self::MOST || values.contains(value) => {}
+            Some(values) if values.len() > Self::MAX_VALUES || values.contains(value) => {}
             Some(values) => drop(values.insert(value.to_owned())),
             None => drop(self.0.insert(name.to_owned(), [value.to_owned()].into())),
         }
@@ -466,6 +466,6 @@ impl LabelValues {
     pub fn contains(&self, name: &str, value: &str) -> bool {
         self.0
             .get(name)
-            .is_some_and(|values| values.len() > Self::MOST || values.contains(value))
+            .is_some_and(|values| values.len() > Self::MAX_VALUES || values.contains(value))
     }
 }

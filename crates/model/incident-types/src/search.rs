@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// Fewer bad hosts than this are a coincidence.
-const LEAST_BAD: u32 = 3;
+const MIN_BAD: u32 = 3;
 
 /// The gain that a finding needs, beyond the logarithm of the number of domains.
 const PENALTY: f64 = 5.0;
@@ -32,7 +32,7 @@ const ANCHORS: usize = 3;
 const IMAGINED_HOSTS: u32 = 1_000;
 
 /// A finding is split into at most this many smaller ones: three racks are three causes, twelve are their site.
-const MOST_PARTS: usize = 3;
+const MAX_PARTS: usize = 3;
 
 /// What to explain.
 pub struct Question<'a> {
@@ -229,7 +229,7 @@ impl<'a> Search<'a> {
         let imagined = if 2 * bad >= size { IMAGINED_HOSTS } else { 0 };
         let (all_bad, all) = (self.bad.len() as u32, self.hosts + imagined);
         let is_worse = u64::from(bad) * u64::from(all) > u64::from(all_bad) * u64::from(size);
-        (bad >= LEAST_BAD && is_worse).then(|| {
+        (bad >= MIN_BAD && is_worse).then(|| {
             let gain = likelihood(bad, size) + likelihood(all_bad - bad, all - size)
                 - likelihood(all_bad, all);
             let penalty = if domains[0] == domains[1] {
@@ -325,7 +325,7 @@ impl<'a> Search<'a> {
     /// Scores a label together with each other label of its bad hosts.
     fn pairs(&mut self, anchor: Domain) -> Vec<Candidate> {
         let mut others = self.count(&self.bad_in(|own| own.contains(&anchor)));
-        others.retain(|&(other, bad)| bad >= LEAST_BAD && other != anchor && self.is_label(other));
+        others.retain(|&(other, bad)| bad >= MIN_BAD && other != anchor && self.is_label(other));
         if others.is_empty() {
             return Vec::new();
         }
@@ -373,10 +373,10 @@ impl<'a> Search<'a> {
     fn split(&self, whole: Candidate) -> Vec<Candidate> {
         let mut left = self.bad_in(|own| whole.contains(own));
         let mut parts: Vec<Candidate> = Vec::new();
-        while whole.bad < whole.size && parts.len() < MOST_PARTS {
+        while whole.bad < whole.size && parts.len() < MAX_PARTS {
             let mut inside = self.count(&left);
             inside.retain(|(domain, bad)| {
-                *bad >= LEAST_BAD
+                *bad >= MIN_BAD
                     && 10 * *bad >= 9 * self.counts[*domain][1]
                     && self.candidates.binary_search(domain).is_ok()
             });
@@ -403,7 +403,7 @@ impl<'a> Search<'a> {
                 .sum();
             let gain =
                 of_parts + likelihood(left.len() as u32, rest) - likelihood(whole.bad, whole.size);
-            if (left.len() < LEAST_BAD as usize || 10 * left.len() <= whole.bad as usize)
+            if (left.len() < MIN_BAD as usize || 10 * left.len() <= whole.bad as usize)
                 && gain > (parts.len() - 1) as f64 * self.penalty() + PAIR_PENALTY
             {
                 return parts;

@@ -45,7 +45,7 @@ const CHANCE: f64 = 1e-3;
 const BLIP: usize = 4;
 
 /// Fewer hosts with loss are a coincidence.
-const LEAST_HOSTS: u32 = 3;
+const MIN_HOSTS: u32 = 3;
 
 /// The log-likelihood ratio that a finding needs over a loss of a third of the threshold, in addition to the logarithm of the number
 /// of domains. A month has e^13 intervals.
@@ -55,7 +55,7 @@ const PENALTY: f64 = 16.0;
 const STEADY_PENALTY: f64 = 12.0;
 
 /// The most scopes that one search finds.
-const MOST_SCOPES: usize = 1_000;
+const MAX_SCOPES: usize = 1_000;
 
 /// A host with the [pings](heartprobe_verdicts::loss::LossHistory::pings) that it lost.
 pub type LostPings = (TargetIndex, u64);
@@ -115,7 +115,7 @@ impl LossFinder {
 
     /// Returns whether `losing` hosts with lost pings justify indexing the fleet for a search.
     pub fn is_needed(&mut self, losing: usize) -> bool {
-        let is_needed = losing >= LEAST_HOSTS as usize;
+        let is_needed = losing >= MIN_HOSTS as usize;
         if !is_needed {
             for scope in self.known.drain() {
                 self.trends.note_recovery(&scope);
@@ -171,7 +171,7 @@ impl LossFinder {
             let losing: BTreeMap<_, _> = losing.iter().copied().collect();
             let mut done: BTreeSet<_> = excluded.iter().copied().collect();
             let mut released = None;
-            for _ in 0..MOST_SCOPES {
+            for _ in 0..MAX_SCOPES {
                 let mut candidates: Vec<_> = tallies.all.iter().filter_map(candidate).collect();
                 if candidates.is_empty() {
                     let released = released.get_or_insert_with(|| self.released(domains, &done));
@@ -331,7 +331,7 @@ impl ScopeChoice<'_> {
             let mut outside = members.filter(|&&host| is_losing(host) && is_outside(host));
             self.known.contains(&domains.all[domain].scope)
                 && domains.all[domain].size <= domains.all[wider].size
-                && (rate >= at_least || outside.nth(LEAST_HOSTS as usize - 1).is_none())
+                && (rate >= at_least || outside.nth(MIN_HOSTS as usize - 1).is_none())
         });
         Some(found?.domain)
     }

@@ -89,7 +89,7 @@ impl Cause {
     /// The number of bits for the kind of the cause; the others are its figure.
     const KIND_BITS: u32 = 5;
     /// The largest figure.
-    const MOST: u32 = (1 << (Self::BITS - Self::KIND_BITS)) - 1;
+    const MAX_FIGURE: u32 = (1 << (Self::BITS - Self::KIND_BITS)) - 1;
 
     /// What [`Cause::WrongKey`] adds to a cause.
     pub const WRONG_KEY: &str = "heartbeats arrive with an invalid signature";
@@ -144,7 +144,7 @@ impl Cause {
             Self::PortClosed => (20, 0),
             Self::Behind(_) => (21, 0),
             Self::Rejected(missed, reason, _) => {
-                (22, missed.min(Self::MOST >> 3) << 3 | reason as u32)
+                (22, missed.min(Self::MAX_FIGURE >> 3) << 3 | reason as u32)
             }
             Self::NoNeighbour(missed) => (23, missed),
             Self::AnotherHost => (29, 0),
@@ -157,7 +157,7 @@ impl Cause {
             Self::WrongKey(ref cause) => return cause.to_bits(),
             Self::Traced(ref traced) => return traced.0.to_bits(),
         };
-        u64::from(figure.min(Self::MOST)) << Self::KIND_BITS | cause
+        u64::from(figure.min(Self::MAX_FIGURE)) << Self::KIND_BITS | cause
     }
 
     /// Decodes [`Cause::to_bits`]. `service(true)` must name a service whose beats arrive, and `service(false)` a silent one. Names of

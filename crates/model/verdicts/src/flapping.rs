@@ -22,7 +22,7 @@ const BEGIN: f32 = 2.0;
 const SETTLED: f32 = 1.0;
 
 /// The maximum penalty, which ensures that flapping ends within 20 minutes of the last outage.
-const MOST: f32 = 4.0;
+const MAX_PENALTY: f32 = 4.0;
 
 /// An entry is removed below this penalty.
 const FORGOTTEN: f32 = 0.1;
@@ -67,7 +67,7 @@ impl<K: Copy + Eq + Hash> FlapDamping<K> {
             at: now,
             is_flapping: false,
         });
-        let value = (penalty.value(now) + 1.0).min(MOST);
+        let value = (penalty.value(now) + 1.0).min(MAX_PENALTY);
         let begins = !penalty.is_flapping && value > BEGIN;
         *penalty = Penalty {
             value,

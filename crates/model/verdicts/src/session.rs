@@ -51,7 +51,7 @@ pub const RECHECK: Duration = Duration::from_millis(200);
 const LONG_SESSION: Duration = Duration::from_hours(1);
 
 /// The longest restart that a beat can announce.
-const LONGEST_RESTART: Duration = Duration::from_hours(24);
+const MAX_RESTART: Duration = Duration::from_hours(24);
 
 /// A missing beat counts as lost if it has not arrived this long after a later beat.
 pub const SETTLED: Duration = Duration::from_secs(2);
@@ -226,9 +226,9 @@ impl PlannedRestart {
     }
 }
 
-/// Converts the announced length of a restart from ms to ns, capped at [`LONGEST_RESTART`].
+/// Converts the announced length of a restart from ms to ns, capped at [`MAX_RESTART`].
 fn restart_time(silence: u32) -> u64 {
-    (u64::from(silence) * 1_000_000).min(nanos(LONGEST_RESTART))
+    (u64::from(silence) * 1_000_000).min(nanos(MAX_RESTART))
 }
 
 /// Returns the new state of a service that was in state `before`, and the delay (ns) until the next check. The delay is `None` if only

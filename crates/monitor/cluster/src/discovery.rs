@@ -38,9 +38,9 @@ const LOOK_UP: Duration = Duration::from_secs(30);
 /// Between two attempts if a look-up fails.
 const RETRY: Duration = Duration::from_secs(1);
 /// How many datagrams are handled in a row, so that strangers do not hold up the votes.
-const MOST_WAITING: usize = 1_000;
+const MAX_WAITING: usize = 1_000;
 /// The most addresses of a name that are tried.
-const MOST_ADDRESSES: usize = super::MOST_MONITORS;
+const MAX_ADDRESSES: usize = super::MOST_MONITORS;
 
 /// Finds the other monitors.
 pub struct Discovery {
@@ -136,7 +136,7 @@ impl Discovery {
 
     /// Handles the datagrams that have arrived. After a pause that has to happen before any monitor is called missing.
     fn receive(&mut self, socket: &UdpSocket, buffer: &mut [u8]) {
-        for _ in 0..MOST_WAITING {
+        for _ in 0..MAX_WAITING {
             let Ok((length, from)) = socket.try_recv_from(buffer) else {
                 return;
             };
@@ -207,7 +207,7 @@ async fn look_up(member: Member, found: mpsc::UnboundedSender<(u64, Vec<SocketAd
     loop {
         let pause = match threads::look_up(&member.host, member.port).await {
             Ok(mut addresses) => {
-                addresses.truncate(MOST_ADDRESSES);
+                addresses.truncate(MAX_ADDRESSES);
                 if found.send((identity(&member.name), addresses)).is_err() {
                     return;
                 }

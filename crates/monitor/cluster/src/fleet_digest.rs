@@ -8,9 +8,9 @@ use heartprobe_fleet::{GroupDigest, shares};
 /// The most that a digest takes in a message, bytes.
 const MOST_BYTES: usize = 60_000;
 /// The longest name of a group in a digest, bytes.
-const MOST_NAME: usize = u8::MAX as usize;
+const MAX_NAME: usize = u8::MAX as usize;
 /// How many groups a description names.
-const MOST_NAMED: usize = 5;
+const MAX_NAMED: usize = 5;
 
 /// What a fleet's groups and targets are called.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -21,7 +21,7 @@ impl FleetDigest {
     pub fn new<'a>(groups: impl IntoIterator<Item = (&'a str, GroupDigest)>) -> Self {
         let mut digest = Self::default();
         for (name, group) in groups.into_iter().filter(|(_, group)| group.targets > 0) {
-            digest.add(&name[..name.floor_char_boundary(MOST_NAME)], group);
+            digest.add(&name[..name.floor_char_boundary(MAX_NAME)], group);
         }
         let size = |name: &str| 1 + name.len() + size_of::<u32>() + size_of::<u64>();
         let mut bytes = size("");
@@ -74,7 +74,7 @@ impl FleetDigest {
     pub fn describe_difference(&self, other: &Self) -> String {
         let names: Vec<_> = self.differing(other).collect();
         let mut text = String::new();
-        for name in names.iter().take(MOST_NAMED) {
+        for name in names.iter().take(MAX_NAMED) {
             let separator = if text.is_empty() { "" } else { ", " };
             let _ = match (self.targets(name), other.targets(name)) {
                 (here, 0) => write!(
@@ -97,12 +97,8 @@ impl FleetDigest {
                 ),
             };
         }
-        if names.len() > MOST_NAMED {
-            let _ = write!(
-                text,
-                ", and {} more groups differ",
-                names.len() - MOST_NAMED
-            );
+        if names.len() > MAX_NAMED {
+            let _ = write!(text, ", and {} more groups differ", names.len() - MAX_NAMED);
         }
         text
     }

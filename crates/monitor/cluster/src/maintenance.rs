@@ -27,7 +27,7 @@ pub const MAINTENANCE: u8 = 0xfe;
 const CLOCK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A smaller offset may be the delay of the message, and counts as none, ms.
-const LEAST_OFFSET: u64 = 2_000;
+const MIN_OFFSET: u64 = 2_000;
 
 #[derive(Serialize, Deserialize)]
 pub struct MaintenanceMessage {
@@ -127,7 +127,7 @@ fn millis(time: SystemTime) -> i64 {
 
 /// Rounds an offset in ms.
 const fn whole_seconds(offset: i64) -> i64 {
-    if offset.unsigned_abs() < LEAST_OFFSET {
+    if offset.unsigned_abs() < MIN_OFFSET {
         return 0;
     }
     offset.saturating_add(500).div_euclid(1000)

@@ -6,7 +6,7 @@ use heartprobe_os::memory;
 /// The maximum number of targets per monitor.
 pub const MOST_TARGETS: usize = 1 << 20;
 /// The maximum number of services per monitor, summed over all targets.
-const MOST_SERVICES: usize = 1 << 20;
+const MAX_SERVICES: usize = 1 << 20;
 
 /// The peak memory per target and per service while a configuration is loaded, in bytes; measured, and rounded up.
 const TARGET: u64 = 256;
@@ -100,11 +100,11 @@ impl Budget {
     }
 
     fn check_services(&self, text: &str) -> Result<(), String> {
-        if self.services <= MOST_SERVICES {
+        if self.services <= MAX_SERVICES {
             return Ok(());
         }
         Err(format!(
-            "{text} exceeds the limit of {MOST_SERVICES} services per monitor; a service counts once for each target that has it"
+            "{text} exceeds the limit of {MAX_SERVICES} services per monitor; a service counts once for each target that has it"
         ))
     }
 

@@ -5,14 +5,14 @@ use heartprobe_values::is_invisible;
 use heartprobe_yaml::{Field, problem::INVISIBLE};
 
 /// The maximum length of a line, in bytes.
-const LONGEST: usize = 1_000;
+const MAX_LENGTH: usize = 1_000;
 
 /// Reads one line of text that is not empty, with its tabs as spaces.
 pub fn read_line(field: &Field<'_>) -> Option<String> {
     match field.text()?.trim() {
         "" => field.refuse("empty; write a value, or remove the key"),
-        line if line.len() > LONGEST => {
-            field.refuse(format!("too long: expected at most {LONGEST} bytes"))
+        line if line.len() > MAX_LENGTH => {
+            field.refuse(format!("too long: expected at most {MAX_LENGTH} bytes"))
         }
         line if line.contains(|c| c != '\t' && is_invisible(c)) => field.refuse(INVISIBLE),
         line => Some(line.replace('\t', " ")),

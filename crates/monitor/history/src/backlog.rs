@@ -26,8 +26,8 @@ use tokio::sync::Notify;
 const EVENT_SIZE: u64 = 200;
 
 /// The bounds for how many events may wait.
-const LEAST_CAPACITY: u64 = 4_096;
-const MOST_CAPACITY: u64 = 500_000;
+const MIN_CAPACITY: u64 = 4_096;
+const MAX_CAPACITY: u64 = 500_000;
 
 /// With more events waiting, the recorder is behind.
 const BEHIND: usize = 1_000;
@@ -103,7 +103,7 @@ impl Backlog {
     pub fn open(live: &Live, most: u64) -> Self {
         let mut backlog = Self {
             inbox: live.extensions.board(),
-            capacity: (most / EVENT_SIZE).clamp(LEAST_CAPACITY, MOST_CAPACITY) as usize,
+            capacity: (most / EVENT_SIZE).clamp(MIN_CAPACITY, MAX_CAPACITY) as usize,
             taken: Published::new(),
         };
         live.whole_events().set_sink(backlog.inbox.clone());

@@ -22,7 +22,7 @@ const TRAIL: u64 = 10_000;
 const SLOT: u64 = 5_000;
 
 /// A longer time between two samples means that the recorder was stopped, paused or blocked.
-const LONGEST_TICK: u64 = 4_000;
+const MAX_TICK: u64 = 4_000;
 
 /// A period that is still growing is copied only once it is this long. Ties are broken for as long after a peer goes missing.
 const HOUR: u64 = 3_600_000;
@@ -102,7 +102,7 @@ impl Ranker {
         if self
             .recent
             .back()
-            .is_none_or(|&(last, _)| last.abs_diff(now) > LONGEST_TICK)
+            .is_none_or(|&(last, _)| last.abs_diff(now) > MAX_TICK)
         {
             (self.recent, self.settled, self.changed) = ([(now, 0)].into(), now, now);
         }

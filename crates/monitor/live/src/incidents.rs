@@ -47,7 +47,7 @@ const HEARD: Duration = Duration::from_secs(30);
 const LATE_END: Duration = Duration::from_secs(5);
 
 /// The maximum number of announcements that are stored.
-const MOST_HEARD: usize = 100_000;
+const MAX_HEARD: usize = 100_000;
 
 /// The incidents, and what their tracker needs from other threads.
 #[derive(Debug, Default)]
@@ -193,7 +193,7 @@ impl IncidentBoard {
         let has_ended = heard
             .get(&headline.id)
             .is_some_and(|(known, _)| known.ended.is_some());
-        if (!has_ended || headline.ended.is_some()) && heard.len() < MOST_HEARD {
+        if (!has_ended || headline.ended.is_some()) && heard.len() < MAX_HEARD {
             let first = heard
                 .get(&headline.id)
                 .map_or(now, |(_, [first, _])| *first);

@@ -28,7 +28,7 @@ const OPTIONS: SocketOptions = SocketOptions {
 
 /// Replies that are read at once, and the most batches of them in one call.
 const BATCH: usize = 64;
-const MOST_READS: usize = 16;
+const MAX_READS: usize = 16;
 
 /// The reply to a padded ping.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -108,7 +108,7 @@ impl LargePings {
     pub fn replies(&mut self, settings: &Settings) -> Vec<LargeReply> {
         let mut replies = Vec::new();
         for (&(is_icmp, _), (socket, _)) in &self.sockets {
-            for _ in 0..MOST_READS {
+            for _ in 0..MAX_READS {
                 if !socket.receive(&mut self.inbox).is_ok_and(|count| count > 0) {
                     break;
                 }

@@ -11,7 +11,7 @@ use heartprobe_rows::outages::Port;
 use heartprobe_time::Moment;
 
 /// How many batches beyond the expected ones are read before the prober returns to its schedule.
-const MOST_READS: usize = 64;
+const MAX_READS: usize = 64;
 
 /// How far the sockets have been read.
 #[derive(Clone, Debug)]
@@ -35,7 +35,7 @@ pub(super) fn read(
     mut take: impl FnMut(&ReceivedDatagram<'_>),
 ) -> io::Result<(Moment, u32)> {
     let mut until = clock::monotonic();
-    for _ in 0..MOST_READS + expected.div_ceil(size) {
+    for _ in 0..MAX_READS + expected.div_ceil(size) {
         let begin = clock::monotonic();
         // A pending ICMP error is also returned to the next reader; the queue of rejections has it, too.
         let count = match socket.receive(inbox) {

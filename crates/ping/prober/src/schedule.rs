@@ -21,18 +21,18 @@ use probe_common::index::TargetIndex;
 /// The minimum length of a slot.
 const SHORTEST_SLOT: Duration = Duration::from_millis(1);
 
-/// Slots are due together until they have this many pings, or span [`LONGEST_TICK`]. The pings of a
+/// Slots are due together until they have this many pings, or span [`MAX_TICK`]. The pings of a
 /// tick leave back to back, so they and their replies must fit into the queue of a slow link.
 const TICK_PINGS: usize = 32;
 
 /// The longest time between the first and the last of the slots that are due together.
-const LONGEST_TICK: Duration = Duration::from_millis(32);
+const MAX_TICK: Duration = Duration::from_millis(32);
 
 /// The maximum number of slots of a wheel. A million targets then have [`TICK_PINGS`] in each.
-const MOST_SLOTS: u64 = 1 << 15;
+const MAX_SLOTS: u64 = 1 << 15;
 
 /// How far pings may fall behind before the rest of the schedule is delayed.
-const MOST_LAG: Duration = Duration::from_millis(200);
+const MAX_LAG: Duration = Duration::from_millis(200);
 
 /// After this many pings the others wait for the next call: a monitor that is behind must not send more in one turn than its
 /// sockets hold, or they overflow and it never recovers.
@@ -146,11 +146,11 @@ impl Schedule {
     }
 
     /// Calls `ping` with every target that is due at `now` and the time at which it was due: in order within an interval, and
-    /// each target at most once. If pings are behind by more than [`MOST_LAG`], the rest of the schedule is delayed. Each
+    /// each target at most once. If pings are behind by more than [`MAX_LAG`], the rest of the schedule is delayed. Each
     /// interval hands out about [`MOST_PINGS`] targets; further ones are due at the next call.
     pub fn due(&mut self, now: Moment, mut ping: impl FnMut(TargetIndex, Moment)) {
         let lag = self.next_due().map_or(0, |at| now.since(at));
-        self.delay += lag.saturating_sub(nanos(MOST_LAG));
+        self.delay += lag.saturating_sub(nanos(MAX_LAG));
         let delay = self.delay;
         for wheel in &mut self.wheels {
             wheel.due(now.0 - delay, &mut |target, at| {
@@ -173,7 +173,7 @@ impl Schedule {
 
 impl Wheel {
     fn new(interval: u64, now: u64) -> Self {
-        let slots = (interval / nanos(SHORTEST_SLOT)).clamp(1, MOST_SLOTS) as usize;
+        let slots = (interval / nanos(SHORTEST_SLOT)).clamp(1, MAX_SLOTS) as usize;
         let mut wheel = Self {
             interval,
             slots: vec![Vec::new(); slots],
@@ -240,7 +240,7 @@ impl Wheel {
 
     fn set_tick(&mut self) {
         let enough = TICK_PINGS * self.slots.len() / self.targets.max(1);
-        let most = nanos(LONGEST_TICK) * self.slots.len() as u64 / self.interval;
+        let most = nanos(MAX_TICK) * self.slots.len() as u64 / self.interval;
         self.tick = (enough as u64).min(most).max(1);
     }
 

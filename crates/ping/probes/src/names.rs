@@ -23,13 +23,13 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 /// The shortest and the longest time for which an answer is valid.
 const SHORTEST_TTL: Duration = Duration::from_secs(5);
-const LONGEST_TTL: Duration = Duration::from_mins(1);
+const MAX_TTL: Duration = Duration::from_mins(1);
 
 /// For how long an expired answer is used while the name is resolved again.
 const GRACE: Duration = Duration::from_mins(1);
 
 /// The size at which the cache starts over. A server can redirect to a new name each time.
-const MOST_NAMES: usize = 50_000;
+const MAX_NAMES: usize = 50_000;
 
 /// A cache of names. Its thread starts with the first question, and ends when this is dropped.
 #[derive(Default)]
@@ -59,7 +59,7 @@ impl RedirectNames {
     pub fn addresses(&mut self, name: &str) -> Option<&[IpAddr]> {
         let now = Instant::now();
         self.collect(now);
-        if self.known.len() >= MOST_NAMES {
+        if self.known.len() >= MAX_NAMES {
             self.known.retain(|_, entry| entry.is_asked);
         }
         let entry = self.known.entry(name.to_owned()).or_insert(Entry {
@@ -99,7 +99,7 @@ impl RedirectNames {
             match result {
                 Ok(found) if has_ipv4 && found.may_lack_ipv4() => entry.is_silent = true,
                 Ok(found) => {
-                    entry.valid_until = now + found.ttl.clamp(SHORTEST_TTL, LONGEST_TTL);
+                    entry.valid_until = now + found.ttl.clamp(SHORTEST_TTL, MAX_TTL);
                     entry.addresses = Some(found.addresses);
                 }
                 Err(Unresolved::NoAnswer(error)) => {

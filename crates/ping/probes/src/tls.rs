@@ -21,7 +21,7 @@ use tokio_rustls::rustls::{
 pub use tokio_rustls::rustls::{ClientConnection, Error as TlsError};
 
 /// The longest subject or issuer, in characters. Both end up in labels and messages.
-const LONGEST_NAME: usize = 100;
+const MAX_NAME: usize = 100;
 
 /// How many certificates of one server are kept.
 const MAX_CERTIFICATES: usize = 8;
@@ -187,7 +187,7 @@ fn describe(needed: NeededCertificate<'_>, own: &[u8]) -> Option<Certificate> {
         let name = name.unwrap_or_else(|| "unnamed".to_owned());
         name.chars()
             .filter(|&c| !is_invisible(c))
-            .take(LONGEST_NAME)
+            .take(MAX_NAME)
             .collect()
     };
     Some(Certificate {

@@ -37,7 +37,7 @@ const DELIVERY_INTERVAL: Duration = Duration::from_secs(1);
 const QUIET: Duration = Duration::from_mins(1);
 
 /// Names that are logged one by one when many move together.
-const MOST_LOGGED: usize = 3;
+const MAX_LOGGED: usize = 3;
 
 /// A task that resolves names. It ends when this is dropped.
 #[derive(Debug)]
@@ -283,11 +283,11 @@ impl LookupTask {
     fn publish(&mut self) {
         self.changed = None;
         let moved = std::mem::take(&mut self.moved);
-        for (name, address) in moved.iter().take(MOST_LOGGED) {
+        for (name, address) in moved.iter().take(MAX_LOGGED) {
             tracing::info!(%name, %address, "{name} is now at {address}");
         }
-        if moved.len() > MOST_LOGGED {
-            let more = moved.len() - MOST_LOGGED;
+        if moved.len() > MAX_LOGGED {
+            let more = moved.len() - MAX_LOGGED;
             tracing::info!(count = more, "{more} more names have new addresses");
         }
         self.found.send_replace(Arc::new(self.names.addresses()));

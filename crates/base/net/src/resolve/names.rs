@@ -19,7 +19,7 @@ const MAX_TTL: Duration = Duration::from_hours(1);
 
 /// The pause after the first failure. It doubles with each further one, and stays under a minute.
 const RETRY: Duration = Duration::from_secs(5);
-const LONGEST_RETRY: Duration = Duration::from_secs(50);
+const MAX_RETRY: Duration = Duration::from_secs(50);
 
 /// How many names and reasons a summary lists.
 const EXAMPLES: usize = 3;
@@ -227,7 +227,7 @@ impl Names {
                 }
                 known.failures += 1;
                 known.failure = Some(failure);
-                spread(name, pause.min(LONGEST_RETRY))
+                spread(name, pause.min(MAX_RETRY))
             }
         };
         let due = now + pause;

@@ -27,7 +27,7 @@ const JOB_LABELS: [(&str, &str, &str); 4] = [
 ];
 
 /// The largest list that is read, bytes, as for the monitor.
-const MOST_LIST_BYTES: u64 = 512 << 20;
+const MAX_LIST_BYTES: u64 = 512 << 20;
 
 const DNS_NAME: &str = "__meta_dns_name";
 
@@ -187,7 +187,7 @@ impl<'a> ScrapeJob<'a> {
 
     fn read_file(&mut self, file: &Path) -> Option<()> {
         // A pipe would keep its reader waiting.
-        let text = file.is_file().then(|| files::read(file, MOST_LIST_BYTES))?;
+        let text = file.is_file().then(|| files::read(file, MAX_LIST_BYTES))?;
         let format = if file.extension()?.eq_ignore_ascii_case("json") {
             Format::Json
         } else {

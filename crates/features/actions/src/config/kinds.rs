@@ -35,7 +35,7 @@ pub(super) fn keys() -> [&'static str; KINDS.len()] {
 }
 
 /// The largest file with a template.
-const MOST_TEMPLATE_BYTES: u64 = 16 << 20;
+const MAX_TEMPLATE_BYTES: u64 = 16 << 20;
 
 keys!(AgentCheckKeys: listen, overloaded_weight);
 keys!(DnsKeys: listen, zone, ttl);
@@ -176,7 +176,7 @@ fn read_template(field: &Field<'_>) -> Option<Template> {
     if let Some((_, source)) = TEMPLATES.iter().find(|(known, _)| *known == name) {
         return field.accept(Template::parse(source));
     }
-    match system::text::read(&field.folder.join(name), MOST_TEMPLATE_BYTES) {
+    match system::text::read(&field.folder.join(name), MAX_TEMPLATE_BYTES) {
         Ok(source) => field.accept(Template::parse(&source)),
         Err(error) => field.refuse(format!(
             "cannot read {name}: {error}; there are also {choices}"

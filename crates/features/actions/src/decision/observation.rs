@@ -20,7 +20,7 @@ const MARGIN: Duration = Duration::from_secs(1);
 
 /// The longest time that a rule waits for a beat after a gap. A daily backup is unlikely to have beaten during the gap, and the
 /// news of its death must not wait for a day.
-const LONGEST_BEAT: Duration = Duration::from_mins(1);
+const MAX_BEAT: Duration = Duration::from_mins(1);
 
 /// Since when the monitor has observed the targets of its newest fleet.
 #[derive(Debug, Default)]
@@ -219,7 +219,7 @@ pub fn judging_time(class: &Class, state: State) -> u64 {
 
 /// Returns how long to wait for a beat of a service, ns.
 fn beat_time(policy: SessionPolicy) -> u64 {
-    policy.limits(0).overdue.min(LONGEST_BEAT.as_nanos() as u64)
+    policy.limits(0).overdue.min(MAX_BEAT.as_nanos() as u64)
 }
 
 #[cfg(test)]
@@ -275,7 +275,7 @@ mod tests {
         assert_eq!(judging_time(&class, State::Dead), 16_000_000_000);
         assert_eq!(
             judging_time(&class, State::Zombie),
-            LONGEST_BEAT.as_nanos() as u64
+            MAX_BEAT.as_nanos() as u64
         );
     }
 }

@@ -31,7 +31,7 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_QUERIES: usize = 512;
 
 /// Longer names are cut.
-const LONGEST_NAME: u64 = 512;
+const MAX_NAME: u64 = 512;
 
 /// The pause after a failed `accept`.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -137,10 +137,7 @@ fn find(name: &str, rule: &ActionRule, fleet: &Fleet) -> Option<TargetId> {
 async fn converse(stream: TcpStream, answer: impl Fn(&str) -> String) -> std::io::Result<()> {
     let mut stream = BufReader::new(stream);
     let mut name = String::new();
-    (&mut stream)
-        .take(LONGEST_NAME)
-        .read_line(&mut name)
-        .await?;
+    (&mut stream).take(MAX_NAME).read_line(&mut name).await?;
     let line = answer(name.trim()) + "\n";
     stream.write_all(line.as_bytes()).await?;
     stream.shutdown().await

@@ -37,7 +37,7 @@ use crate::{
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The largest answer by UDP, bytes: larger ones may be lost on their way, so resolvers ask again by TCP.
-const MOST_UDP: u16 = 1232;
+const MAX_UDP: u16 = 1232;
 
 /// The bytes for the records of an answer by TCP, which can have 64 KiB, and what each takes beside the labels of its name.
 const RECORDS: usize = 63 << 10;
@@ -177,8 +177,8 @@ impl DnsZone {
         answer.metadata.response_code = self.resolve(&question, addresses, &mut answer);
         let mut most = 512;
         if let Some(edns) = &question.edns {
-            answer.set_edns(Edns::new().set_max_payload(MOST_UDP).clone());
-            most = edns.max_payload().clamp(most, MOST_UDP);
+            answer.set_edns(Edns::new().set_max_payload(MAX_UDP).clone());
+            most = edns.max_payload().clamp(most, MAX_UDP);
         }
         answer.queries = question.queries;
         let mut bytes = Vec::new();

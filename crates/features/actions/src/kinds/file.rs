@@ -39,7 +39,7 @@ const COMPARE_INTERVAL: Duration = Duration::from_mins(1);
 const LEARNING_TIME: Duration = Duration::from_mins(1);
 
 /// The longest time that the program may take to read the file.
-const LONGEST_RELOAD: Duration = Duration::from_secs(30);
+const MAX_RELOAD: Duration = Duration::from_secs(30);
 
 /// A file that is made of a template.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -276,8 +276,7 @@ impl RenderedFile {
             needs_reload |= matches!(updated, Ok(true));
             let mut result = updated.map(drop);
             if needs_reload && result.is_ok() {
-                result =
-                    command::run(&this.reload, Vec::new(), &[], &rule.name, LONGEST_RELOAD).await;
+                result = command::run(&this.reload, Vec::new(), &[], &rule.name, MAX_RELOAD).await;
                 needs_reload = result.is_err();
                 sleep(WRITE_INTERVAL).await;
             }

@@ -24,7 +24,7 @@ use crate::{
 
 /// The longest text, in characters. PagerDuty takes 1,024; at four bytes each it also fits ntfy's 4,096 bytes, and with every
 /// character escaped Discord's 2,000 characters leave room for the link.
-const LONGEST_TEXT: usize = 800;
+const MAX_TEXT: usize = 800;
 
 /// A service whose payload is built in.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -88,7 +88,7 @@ impl<'a> Entry<'a> {
     /// quoted, so that none of its lines can pass for another incident.
     fn summary_and_output(&self) -> String {
         let summary = self.summary();
-        let room = LONGEST_TEXT.saturating_sub(summary.chars().count() + "\n> ".len());
+        let room = MAX_TEXT.saturating_sub(summary.chars().count() + "\n> ".len());
         let Some(output) = self.notice.output.as_ref().filter(|_| room > 0) else {
             return summary;
         };
@@ -111,7 +111,7 @@ impl<'a> Entry<'a> {
 }
 
 fn shortened(text: &str) -> String {
-    match text.char_indices().nth(LONGEST_TEXT) {
+    match text.char_indices().nth(MAX_TEXT) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text.to_owned(),
     }

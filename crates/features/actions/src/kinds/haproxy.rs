@@ -21,7 +21,7 @@ use crate::{
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Longer answers are cut. The listing of a backend takes about 100 bytes for each server.
-const LONGEST_ANSWER: u64 = 16 << 20;
+const MAX_ANSWER: u64 = 16 << 20;
 
 /// The bits of `srv_admin_state` that `set server` changes.
 const FORCED_MAINT: u32 = 0x01;
@@ -190,7 +190,7 @@ async fn exchange(
 ) -> io::Result<String> {
     stream.write_all(format!("{command}\n").as_bytes()).await?;
     let mut answer = Vec::new();
-    stream.take(LONGEST_ANSWER).read_to_end(&mut answer).await?;
+    stream.take(MAX_ANSWER).read_to_end(&mut answer).await?;
     Ok(String::from_utf8_lossy(&answer).into_owned())
 }
 

@@ -24,7 +24,7 @@ use crate::orders::delivery::FailureKind;
 /// The gap after the first sign of overload: chat services accept about one message a second.
 const FIRST_GAP: Duration = Duration::from_secs(1);
 
-const LONGEST_GAP: Duration = Duration::from_secs(10);
+const MAX_GAP: Duration = Duration::from_secs(10);
 
 /// Below this gap, pacing ends.
 const SHORTEST_GAP: Duration = Duration::from_millis(100);
@@ -33,7 +33,7 @@ const SHORTEST_GAP: Duration = Duration::from_millis(100);
 const IDLE: Duration = Duration::from_mins(1);
 
 /// Bounds `Retry-After` and the effect of 410, so that one wrong response cannot silence a rule for good.
-const LONGEST_PAUSE: Duration = Duration::from_hours(1);
+const MAX_PAUSE: Duration = Duration::from_hours(1);
 
 /// A token bucket. Its burst is small, because an outage right after a burst has to wait for the next token.
 #[derive(Clone, Copy, Debug)]
@@ -109,14 +109,14 @@ impl Pace {
             Ok(()) => self.gap = self.gap * 9 / 10,
             Err(FailureKind::Throttled(wait)) => {
                 if now >= self.paused_until {
-                    self.gap = (self.gap * 2).clamp(FIRST_GAP, LONGEST_GAP);
+                    self.gap = (self.gap * 2).clamp(FIRST_GAP, MAX_GAP);
                 }
-                let pause = wait.unwrap_or_default().clamp(self.gap, LONGEST_PAUSE);
+                let pause = wait.unwrap_or_default().clamp(self.gap, MAX_PAUSE);
                 self.next = self.next.max(after(now, pause));
                 self.paused_until = self.next;
             }
             Err(FailureKind::Gateway) => self.finish(Err(FailureKind::Throttled(None)), now),
-            Err(FailureKind::Gone) => self.gone_until = after(now, LONGEST_PAUSE),
+            Err(FailureKind::Gone) => self.gone_until = after(now, MAX_PAUSE),
             Err(FailureKind::Transient | FailureKind::Refused | FailureKind::Partial) => {}
         }
     }

@@ -21,7 +21,7 @@ use crate::orders::{
 };
 
 /// The maximum number of finished entries that are kept. They stop a monitor that was away from bringing back old orders.
-const MOST_DONE: usize = 1_000;
+const MAX_DONE: usize = 1_000;
 
 /// The orders of a rule for one target or service.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -353,12 +353,12 @@ impl KnownOrders {
         self.changes.get_mut(number)
     }
 
-    /// Evicts the oldest finished entries beyond [`MOST_DONE`].
+    /// Evicts the oldest finished entries beyond [`MAX_DONE`].
     fn evict_done(&mut self) {
         let done = self.changes.iter();
         let done = done.filter(|(_, change)| change.orders.is_done());
         let done: Vec<u64> = done.map(|(number, _)| *number).collect();
-        for number in &done[..done.len().saturating_sub(MOST_DONE)] {
+        for number in &done[..done.len().saturating_sub(MAX_DONE)] {
             if let Some(change) = self.changes.remove(number) {
                 self.numbers.remove(&change.orders.key());
             }
@@ -478,10 +478,10 @@ mod tests {
     fn finished_orders_are_bounded() {
         let known = SharedOrders::default();
         known.record(orders("active", ActionPhase::Start, 0), Moment(0));
-        for target in 0..MOST_DONE + 5 {
+        for target in 0..MAX_DONE + 5 {
             known.record(orders(&target.to_string(), ActionPhase::End, 0), Moment(0));
         }
-        assert_eq!(known.changes(&mut 0).len(), MOST_DONE + 1);
+        assert_eq!(known.changes(&mut 0).len(), MAX_DONE + 1);
         assert_eq!(active(&known), ["active"]);
     }
 

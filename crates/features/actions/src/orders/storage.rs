@@ -29,7 +29,7 @@ const RESUMED: &str = "resumed";
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How many targets of a removed rule are named.
-const MOST_NAMED: usize = 10;
+const MAX_NAMED: usize = 10;
 
 /// How long the end of the monitor waits for the last orders to be written.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -214,7 +214,7 @@ pub(crate) fn warn_of_unended(orders: &[TargetOrders]) {
 
 /// Returns the targets of these orders, for people.
 fn targets(orders: &[TargetOrders]) -> String {
-    let named = orders.iter().take(MOST_NAMED);
+    let named = orders.iter().take(MAX_NAMED);
     let mut named: Vec<_> = named
         .map(|orders| orders.newest.subject().to_string())
         .collect();

@@ -176,7 +176,7 @@ fn waiting_orders_are_bounded_and_expire() {
             break;
         }
     }
-    assert_eq!(attempts, MOST_ATTEMPTS);
+    assert_eq!(attempts, MAX_ATTEMPTS);
     assert!((4..9).contains(&(now.0 / SECOND / 3600)), "{now:?}");
     assert_eq!(orders.start(1, |_| true, now)[0].id, "7");
 

@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// How many zones and groups a report has, so that a command can read it.
-const MOST_ROWS: usize = 4_000;
+const MAX_ROWS: usize = 4_000;
 
 /// A cluster that has observed less of its time is named.
 const COMPLETE: f64 = 0.999;
@@ -133,7 +133,7 @@ pub(super) async fn make(
     period: Period,
 ) -> Result<FleetReport, ArchiveError> {
     let [since, until] = [period.time.start, period.time.end].map(|time| time.to_string());
-    let (group, limit) = (query.group.unwrap_or_default(), (MOST_ROWS + 1).to_string());
+    let (group, limit) = (query.group.unwrap_or_default(), (MAX_ROWS + 1).to_string());
     let by = query.by.as_deref().unwrap_or("cluster");
     let label = if matches!(by, "cluster" | "group") {
         ""
@@ -159,9 +159,9 @@ pub(super) async fn make(
         .await?;
     let [clusters, mut groups, zones] = tables;
     let mut missing = describe_gaps(&coverage, &clusters, &period.time, label);
-    if zones.len().max(groups.len()) > MOST_ROWS {
+    if zones.len().max(groups.len()) > MAX_ROWS {
         missing.push(format!(
-            "only the {MOST_ROWS} least available zones and groups are listed"
+            "only the {MAX_ROWS} least available zones and groups are listed"
         ));
     }
     groups.sort_by(|one, other| one.name.cmp(&other.name));

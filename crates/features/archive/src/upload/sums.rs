@@ -13,10 +13,10 @@ use super::{
 use crate::{database::json, error::ArchiveError};
 
 /// A label of `topology` is summed only if it has at most so many rows: the racks of a million hosts would outweigh all outages.
-const MOST_ROWS: usize = 1_000;
+const MAX_ROWS: usize = 1_000;
 
 /// A longer value is cut, since it is a part of an index; characters.
-const LONGEST_VALUE: usize = 200;
+const MAX_VALUE: usize = 200;
 
 const STORED: &str = "
     SELECT coalesce(json_agg(period ORDER BY since), '[]')::text FROM (
@@ -119,7 +119,7 @@ pub(super) fn collect(reading: &Reading<'_>) -> Vec<SumRow> {
                 let value = part.labels.get(label).unwrap_or_default();
                 let cut = value
                     .char_indices()
-                    .nth(LONGEST_VALUE)
+                    .nth(MAX_VALUE)
                     .map_or(value.len(), |(at, _)| at);
                 let key = (part.labels.group(), &value[..cut]);
                 let row = rows.entry(key).or_default();
@@ -133,7 +133,7 @@ pub(super) fn collect(reading: &Reading<'_>) -> Vec<SumRow> {
                 }
             }
         }
-        tables.retain(|(label, rows)| label.is_empty() || rows.len() <= MOST_ROWS);
+        tables.retain(|(label, rows)| label.is_empty() || rows.len() <= MAX_ROWS);
     }
     let recorded_ms = reading.history.observed().length_within(period);
     let rows = tables.into_iter().flat_map(|(label, rows)| {

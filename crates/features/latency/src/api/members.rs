@@ -26,7 +26,7 @@ use super::subject::Subject;
 use crate::board::{LatencyBoard, Series};
 
 /// The history of at most so many members is read, whatever the size of the group.
-const MOST_RANKED: usize = 2_000;
+const MAX_RANKED: usize = 2_000;
 
 /// What has a graph in an overview.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -88,7 +88,7 @@ pub(super) struct Members {
     pub hosts: usize,
     /// In how many zones the hosts are.
     pub zones: usize,
-    /// At most [`MOST_RANKED`]: those in most trouble now.
+    /// At most [`MAX_RANKED`]: those in most trouble now.
     pub candidates: Vec<Member>,
 }
 
@@ -174,9 +174,9 @@ fn trouble(overview: &Overview<'_>, index: TargetIndex) -> Option<u8> {
 
 /// Returns the hosts with the lowest keys.
 fn worst_hosts<K: Ord>(overview: &Overview<'_>, mut hosts: Vec<(K, TargetIndex)>) -> Vec<Member> {
-    if hosts.len() > MOST_RANKED {
-        hosts.select_nth_unstable(MOST_RANKED);
-        hosts.truncate(MOST_RANKED);
+    if hosts.len() > MAX_RANKED {
+        hosts.select_nth_unstable(MAX_RANKED);
+        hosts.truncate(MAX_RANKED);
     }
     let member = |(_, index)| {
         let id = overview.fleet.id_of(overview.fleet.target(index)?);
@@ -195,7 +195,7 @@ fn worst_zones(
         -1_000_000 * i128::from(zone.troubled) / i128::from(zone.hosts)
     });
     let member = |zone: &Zone<'_>| Member::zone(&overview.fleet.zone_of(zone.target, topology));
-    let worst = zones.into_iter().take(MOST_RANKED);
+    let worst = zones.into_iter().take(MAX_RANKED);
     worst.map(member).collect()
 }
 
@@ -227,7 +227,7 @@ mod tests {
             board.has_room.store(has_room, Relaxed);
             let found = Members::find(&live, Some("web"), None, None).ok().unwrap();
             assert_eq!((found.kind, found.hosts, found.zones), (kind, hosts, 2_500));
-            assert_eq!(found.candidates.len(), MOST_RANKED);
+            assert_eq!(found.candidates.len(), MAX_RANKED);
             let is_worst = |member: &Member| member.series.name() == worst;
             assert!(found.candidates.iter().any(is_worst), "{worst}");
         }

@@ -29,7 +29,7 @@ use crate::{
 };
 
 /// Groups and zones have metrics up to this number, the coarsest first.
-const MOST_EXPOSED: usize = 2_000;
+const MAX_EXPOSED: usize = 2_000;
 
 /// What is known of one host.
 #[derive(Clone, Copy, Debug, Default)]
@@ -282,7 +282,7 @@ impl Sampler {
         self.board.outline.store(Arc::new(outline));
         let mut exposed: Vec<_> = exposed.into_iter().collect();
         exposed.sort_unstable_by_key(|&(number, (depth, _))| (depth, number));
-        let exposed = exposed.into_iter().take(MOST_EXPOSED);
+        let exposed = exposed.into_iter().take(MAX_EXPOSED);
         self.exposed = exposed
             .map(|(number, (_, series))| (series, number))
             .collect();

@@ -21,7 +21,7 @@ use probe_common::{
     wire::{Message, Packet},
 };
 
-use super::{BATCH, MOST_READS, PeerPolicy, Shared, peer_ping::PeerPinger};
+use super::{BATCH, MAX_READS, PeerPolicy, Shared, peer_ping::PeerPinger};
 
 pub(super) struct MeshPinger {
     agent: MeshAgent,
@@ -118,7 +118,7 @@ impl MeshPinger {
     fn read_pongs(&mut self, keys: &[Key; 2]) -> bool {
         let mut is_complete = true;
         for socket in self.ports.iter().flatten() {
-            for batch in 1..=MOST_READS {
+            for batch in 1..=MAX_READS {
                 let Ok(count) = socket.receive(&mut self.inbox) else {
                     return false;
                 };
@@ -138,7 +138,7 @@ impl MeshPinger {
                     is_complete &= count == 0 && batch == 1 || socket.take_dropped() == 0;
                     break;
                 }
-                is_complete &= batch < MOST_READS;
+                is_complete &= batch < MAX_READS;
             }
         }
         is_complete

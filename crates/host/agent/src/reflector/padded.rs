@@ -8,7 +8,7 @@ use probe_common::{
     wire::{LEN, Packet},
 };
 
-const LONGEST: usize = *SIZES.end() as usize;
+const MAX_LENGTH: usize = *SIZES.end() as usize;
 
 /// Answers a datagram that is longer than a message, if it is a ping that has signed this length. `sent` is the time for the pong.
 pub(super) fn answer(
@@ -25,7 +25,7 @@ pub(super) fn answer(
         .bytes
         .get(..LEN)
         .and_then(|bytes| Packet::from_bytes(bytes).ok());
-    let Some(ping) = ping.filter(|ping| has_length(ping) && datagram.length <= LONGEST) else {
+    let Some(ping) = ping.filter(|ping| has_length(ping) && datagram.length <= MAX_LENGTH) else {
         return Reflection::Malformed;
     };
     let mut pong = match identity.answer(&ping, datagram.received_realtime, sent) {
@@ -33,7 +33,7 @@ pub(super) fn answer(
         Err(fate) => return fate,
     };
     pong.resize(datagram.length, 0);
-    let mut outbox = Outbox::<LONGEST>::default();
+    let mut outbox = Outbox::<MAX_LENGTH>::default();
     outbox.push(datagram.source, datagram.local, pong);
     // A fragmented pong would hide a black hole.
     if socket.allow_fragments(false).is_ok() {

@@ -11,13 +11,13 @@ use probe_common::{
     stamp::{SHORTEST_REQUEST, STAMP, StampPacket},
 };
 
-use super::{MOST_READS, Shared};
+use super::{MAX_READS, Shared};
 
 /// Requests that are answered at once.
 const BATCH: usize = 16;
 
 /// The longest UDP datagram over Ethernet: an answer to a longer request is this long.
-const LONGEST: usize = 1_472;
+const MAX_LENGTH: usize = 1_472;
 
 /// A time to live that is not known (RFC 5357 §4.2.1).
 const UNKNOWN_TTL: u8 = 255;
@@ -26,8 +26,8 @@ const UNKNOWN_TTL: u8 = 255;
 pub(super) struct StampReflector {
     pub(super) sockets: Vec<Socket>,
     limits: Box<[Limit]>,
-    inbox: Inbox<LONGEST>,
-    outbox: Outbox<LONGEST>,
+    inbox: Inbox<MAX_LENGTH>,
+    outbox: Outbox<MAX_LENGTH>,
 }
 
 impl StampReflector {
@@ -48,7 +48,7 @@ impl StampReflector {
     pub(super) fn answer(&mut self, shared: &Shared) -> io::Result<()> {
         let identity = shared.identity.load();
         for socket in &self.sockets {
-            for _ in 0..MOST_READS {
+            for _ in 0..MAX_READS {
                 let count = socket.receive(&mut self.inbox)?;
                 for request in self.inbox.datagrams() {
                     let fate = answer(&request, &identity, &mut self.limits, &mut self.outbox);
@@ -69,7 +69,7 @@ fn answer(
     request: &ReceivedDatagram<'_>,
     identity: &Reflector,
     limits: &mut [Limit],
-    outbox: &mut Outbox<LONGEST>,
+    outbox: &mut Outbox<MAX_LENGTH>,
 ) -> Reflection {
     let mut bytes = request.bytes.to_vec();
     if bytes.len() < SHORTEST_REQUEST {

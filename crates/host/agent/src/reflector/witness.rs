@@ -27,7 +27,7 @@ const _: () = assert!(nanos(MEMORY) >= 2 * TOLERANCE);
 const MAX_REQUESTS: usize = 1_024;
 
 /// The most requests of one monitor that are remembered: 64 a second.
-const MOST_OF_ONE: usize = 256;
+const MAX_OF_ONE: usize = 256;
 
 /// The requests that came to one socket.
 #[derive(Debug)]
@@ -192,7 +192,7 @@ impl Witness {
     fn is_full(&self, monitor: IpAddr) -> bool {
         let monitors = self.requests.iter().map(|request| request.monitor.ip());
         self.requests.len() >= MAX_REQUESTS
-            || monitors.filter(|&ip| ip == monitor).count() >= MOST_OF_ONE
+            || monitors.filter(|&ip| ip == monitor).count() >= MAX_OF_ONE
     }
 }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use heartprobe_verdicts::loss::WINDOW;
 
-use super::{BLIP, LEAST_HOSTS, PENALTY, RECENT, gaps};
+use super::{BLIP, MIN_HOSTS, PENALTY, RECENT, gaps};
 use crate::{Edge, Timing, search::likelihood};
 
 /// With this many hosts, the recent pings alone give a reliable rate.
@@ -143,7 +143,7 @@ pub fn episode_rate(histories: &[u64]) -> Option<f64> {
         .max_by(|one, other| one.0.total_cmp(&other.0))?;
     // The worst stretch of steady loss is only bad luck, and must not make an incident critical.
     let has_eased = contrast(&all[lost.len()..], &all, histories.len()) > PENALTY;
-    if hosts >= LEAST_HOSTS && !has_eased && contrast(episode, &all, histories.len()) < PENALTY {
+    if hosts >= MIN_HOSTS && !has_eased && contrast(episode, &all, histories.len()) < PENALTY {
         // The pings at either end may be from before the fault, or from after the repair.
         // A stray loss from before the fault must not stretch it, so the gain finds its start.
         let last = all.iter().position(|&count| count > 0)?;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use probe_common::index::TargetIndex;
 
-use super::{LEAST_HOSTS, RECENT};
+use super::{MIN_HOSTS, RECENT};
 use crate::{Domains, IncidentScope, domains::Domain, search::likelihood};
 
 /// The log-likelihood ratio from which the hosts with loss are not in one part by chance.
@@ -37,7 +37,7 @@ pub fn with_zones(domains: &Domains, topology: &[String]) -> Option<Domains> {
     let mut copy: Option<Domains> = None;
     for (pair, cohorts) in pairs {
         let size: u32 = cohorts.iter().map(|&at| domains.cohorts[at].hosts).sum();
-        if size >= LEAST_HOSTS && pair.iter().all(|own| size < domains.all[own.1].size) {
+        if size >= MIN_HOSTS && pair.iter().all(|own| size < domains.all[own.1].size) {
             let copy = copy.get_or_insert_with(|| domains.clone());
             let mut zone = domains.all[pair[0].1].clone();
             zone.scope = IncidentScope::Labels(pair.map(|own| own.0.clone()).into());

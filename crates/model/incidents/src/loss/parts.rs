@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use probe_common::index::TargetIndex;
 
-use super::{LEAST_HOSTS, RECENT};
+use super::{MIN_HOSTS, RECENT};
 use crate::{Domains, IncidentScope, domains::Domain, search::likelihood};
 
 /// The log-likelihood ratio from which parts do not differ by chance. A known scope needs more,
@@ -90,7 +90,7 @@ pub fn lossiest(
             sums.entry(domain).or_default().add(sum);
         }
     }
-    sums.retain(|_, sum| (LEAST_HOSTS..whole.hosts).contains(&sum.hosts));
+    sums.retain(|_, sum| (MIN_HOSTS..whole.hosts).contains(&sum.hosts));
     let mut families = BTreeMap::<_, Vec<_>>::new();
     for (domain, sum) in sums {
         if let Some(family) = family(&domains.all[domain].scope) {
@@ -137,7 +137,7 @@ fn best_cut(mut parts: Vec<(Domain, Sum)>, whole: Sum) -> Option<(f64, Vec<Domai
         let gain = (worst.likelihood() + rest.likelihood() - whole.likelihood()) / dispersion;
         // The second term is the penalty for choosing so many of the parts.
         let contrast = gain + likelihood(count, parts.len() as u32);
-        (rest.hosts >= LEAST_HOSTS && worst.mean() > MIN_FACTOR * rest.mean())
+        (rest.hosts >= MIN_HOSTS && worst.mean() > MIN_FACTOR * rest.mean())
             .then_some((contrast, count))
     });
     let (contrast, count) = cuts.max_by(|one, other| one.0.total_cmp(&other.0))?;

@@ -6,7 +6,7 @@ use heartprobe_verdicts::loss::WINDOW;
 use probe_common::index::TargetIndex;
 
 use super::{
-    BLIP, LEAST_HOSTS, LostPings, RECENT, gaps, has_recent_loss,
+    BLIP, LostPings, MIN_HOSTS, RECENT, gaps, has_recent_loss,
     trend::{Sample, Trend},
 };
 use crate::{Domains, domains::Domain, search::likelihood};
@@ -120,7 +120,7 @@ impl Tally {
             } else {
                 1.0
             };
-        losing >= LEAST_HOSTS && f64::from(losing) >= 0.75 * expected
+        losing >= MIN_HOSTS && f64::from(losing) >= 0.75 * expected
             || sharing * leeway >= needed.max(hosts / 10.0)
     }
 
@@ -249,7 +249,7 @@ impl Tallies {
         let (mut all, mut positions) = (Vec::new(), vec![usize::MAX; hosts.len()]);
         for domain in domains
             .numbers()
-            .filter(|&domain| hosts[domain] >= LEAST_HOSTS)
+            .filter(|&domain| hosts[domain] >= MIN_HOSTS)
         {
             positions[domain] = all.len();
             all.push((domain, Tally::new(domains.all[domain].size, threshold)));

@@ -174,13 +174,10 @@ fn announced_restart_is_critical_until_it_expires() {
     plan.announce_for_other(u32::MAX, Moment(0));
     assert_eq!(
         (plan.until(7), plan.until(8)),
-        (
-            Moment(nanos(LONGEST_RESTART)),
-            Moment(nanos(LONGEST_RESTART))
-        )
+        (Moment(nanos(MAX_RESTART)), Moment(nanos(MAX_RESTART)))
     );
     plan.forget(false, Moment(9 * SECOND));
-    assert_eq!(plan.until(8), Moment(nanos(LONGEST_RESTART)));
+    assert_eq!(plan.until(8), Moment(nanos(MAX_RESTART)));
     plan.forget(true, Moment(9 * SECOND));
     assert_eq!(
         (plan.until(7), plan.until(8)),

@@ -10,7 +10,7 @@ use std::{
 use super::{Moment, Routers};
 
 /// Maximum number of networks with a stored path.
-const MOST_NETWORKS: usize = 4_096;
+const MAX_NETWORKS: usize = 4_096;
 
 /// How often a path is traced again.
 const REFRESH: Duration = Duration::from_hours(1);
@@ -43,7 +43,7 @@ impl KnownPaths {
     pub fn set(&mut self, host: IpAddr, routers: Option<Routers>, now: Moment) {
         let Self(networks) = self;
         let network = network(host);
-        if networks.len() >= MOST_NETWORKS && !networks.contains_key(&network) {
+        if networks.len() >= MAX_NETWORKS && !networks.contains_key(&network) {
             let oldest = networks.iter().min_by_key(|(_, known)| known.at);
             if let Some((&oldest, _)) = oldest {
                 networks.remove(&oldest);
@@ -90,10 +90,10 @@ mod tests {
     fn oldest_path_is_replaced() {
         let mut paths = KnownPaths::default();
         let host = |number: usize| IpAddr::from((number as u32 * 256).to_be_bytes());
-        for number in 0..MOST_NETWORKS + 2 {
+        for number in 0..MAX_NETWORKS + 2 {
             paths.set(host(number), Some(Routers::new()), Moment(number as u64));
         }
-        assert_eq!(paths.0.len(), MOST_NETWORKS);
+        assert_eq!(paths.0.len(), MAX_NETWORKS);
         assert_eq!(
             [1, 2].map(|number| paths.get(host(number)).is_some()),
             [false, true]

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, net::SocketAddr};
 /// A monitor whose clock was set back skips so many numbers: the others may not know the last ones that it has used.
 const UNSEEN: u64 = 1 << 32;
 /// Nobody gets to such a number from a start in µs since 1970.
-const MOST: u64 = 1 << 62;
+const MAX_NUMBER: u64 = 1 << 62;
 /// For so many rounds a message is recent.
 const ROUNDS: usize = 3;
 
@@ -52,7 +52,7 @@ impl SentNumbers {
 
     /// Returns whether this monitor can have used a number.
     pub fn can_be_used(&self, number: u64) -> bool {
-        number <= self.last.max(MOST)
+        number <= self.last.max(MAX_NUMBER)
     }
 
     /// Starts over if another monitor has received a number that was not used yet: then the clock was set back before this

@@ -34,8 +34,8 @@ const FILE: &str = "ranks.1";
 const SAVE_INTERVAL: u64 = 60_000;
 
 /// The most runs in a request, and the most events in an excerpt apart from those of its last millisecond.
-const MOST_RUNS: usize = 500;
-const MOST_EVENTS: usize = 100_000;
+const MAX_RUNS: usize = 500;
+const MAX_EVENTS: usize = 100_000;
 
 /// The content of the file.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -166,7 +166,7 @@ impl Ledger {
     pub fn request(&self, before: u64) -> io::Result<(Request, TimeSet)> {
         let (sources, end) = (self.sources()?, before.min(self.settled()));
         let earlier = &sources[..sources.partition_point(|(time, _)| time.start < end)];
-        let (left, page) = earlier.split_at(earlier.len().saturating_sub(MOST_RUNS));
+        let (left, page) = earlier.split_at(earlier.len().saturating_sub(MAX_RUNS));
         let start = left.last().map_or(0, |(time, _)| time.end);
         let request = Request {
             time: start.max(self.own.floor)..end,
@@ -225,7 +225,7 @@ impl Ledger {
         time: Range<u64>,
         rank: Rank,
     ) -> io::Result<Option<Excerpt>> {
-        let mut cutter = Cutter::new(time.clone(), MOST_EVENTS);
+        let mut cutter = Cutter::new(time.clone(), MAX_EVENTS);
         let damage = dated.file.visit(|record| match record {
             Record::Start { at, .. } => cutter.resume(at),
             Record::Event(event) => cutter.push(event),

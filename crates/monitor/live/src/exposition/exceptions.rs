@@ -14,7 +14,7 @@ use crate::snapshot::Snapshot;
 
 /// At most this many targets get all families. When a site dies, Prometheus would otherwise create a million series within one
 /// scrape, and page late.
-pub(super) const MOST_COMPLETE: usize = 5_000;
+pub(super) const MAX_COMPLETE: usize = 5_000;
 
 /// Writes the families for these targets, which are in ascending order. Returns how many of the
 /// targets lack some families.
@@ -49,6 +49,6 @@ fn most_telling(snapshot: &Snapshot<'_>, exceptions: &[TargetIndex]) -> Vec<Targ
     let is_up = |target: &TargetIndex| snapshot.verdict(*target).state().is_up();
     let (mut chosen, silent): (Vec<_>, Vec<_>) = exceptions.iter().copied().partition(is_up);
     chosen.extend(silent);
-    chosen.truncate(MOST_COMPLETE);
+    chosen.truncate(MAX_COMPLETE);
     union(&[&chosen])
 }

@@ -318,7 +318,7 @@ fn large_outage_has_few_series_for_each_host() {
     assert_eq!(newest.len(), 1_000);
     assert!(newest[999].contains("h59998"), "{}", newest[999]);
     let pings = series("heartprobe_target_pings_total{");
-    assert_eq!(pings.len(), exceptions::MOST_COMPLETE);
+    assert_eq!(pings.len(), exceptions::MAX_COMPLETE);
     assert!(
         pings.last().unwrap().contains(&format!("\"h{}\"", slow.0)),
         "it answers"

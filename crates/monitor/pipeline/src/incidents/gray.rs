@@ -31,13 +31,13 @@ use super::{
 /// The pause between two searches is so many times as long as the last one took, within these limits.
 const PAUSE: u32 = 200;
 const SHORTEST_PAUSE: Duration = Duration::from_millis(900);
-const LONGEST_PAUSE: Duration = Duration::from_secs(5);
+const MAX_PAUSE: Duration = Duration::from_secs(5);
 
 /// How long a lossy scope of the last run has to show its loss again.
 const RESUME_TIME: Duration = Duration::from_mins(2);
 
 /// A measurement looks at so many hosts at most.
-const MOST_MEASURED: usize = 2_000;
+const MAX_MEASURED: usize = 2_000;
 
 /// The hosts with a gray failure, by their numbers in the whole fleet.
 #[derive(Debug, Default)]
@@ -185,8 +185,7 @@ impl GrayFailures {
         let before = std::mem::take(&mut self.conditions);
         self.search(live, overview, settings, time);
         self.note_changes(before);
-        self.next_search =
-            Some(began + (began.elapsed() * PAUSE).clamp(SHORTEST_PAUSE, LONGEST_PAUSE));
+        self.next_search = Some(began + (began.elapsed() * PAUSE).clamp(SHORTEST_PAUSE, MAX_PAUSE));
     }
 
     /// Returns the hosts whose condition has changed since the last call.
@@ -353,7 +352,7 @@ fn not_pinged(overview: &Overview<'_>) -> Vec<TargetIndex> {
 fn sample<'a>(overview: &'a Overview<'_>, hosts: &[TargetIndex]) -> Vec<TargetReading<'a>> {
     hosts
         .iter()
-        .step_by(hosts.len().div_ceil(MOST_MEASURED).max(1))
+        .step_by(hosts.len().div_ceil(MAX_MEASURED).max(1))
         .filter_map(|&host| overview.reading(host))
         .filter(is_evidence)
         .collect()

@@ -25,7 +25,7 @@ use super::{Publisher, TargetOrService, unconfirmed::Unconfirmed};
 const TIME_SLICE: Duration = Duration::from_millis(1);
 
 /// If more updates are queued, the whole fleet is updated instead.
-const MOST_WAITING: usize = 1 << 20;
+const MAX_WAITING: usize = 1 << 20;
 
 /// The queue of verdicts to update, and the flapping state of the whole fleet.
 #[derive(Default)]
@@ -48,7 +48,7 @@ impl SharedVerdicts {
 
     fn add(&mut self, keys: impl IntoIterator<Item = u64>) {
         self.waiting.extend(keys);
-        if self.waiting.len() > MOST_WAITING {
+        if self.waiting.len() > MAX_WAITING {
             self.add_all();
         }
     }

@@ -26,7 +26,7 @@ impl Selector {
 pub struct PageSize(pub usize);
 
 impl PageSize {
-    const MOST: usize = 1_000;
+    const MAX: usize = 1_000;
 }
 
 impl Default for PageSize {
@@ -40,9 +40,9 @@ impl TryFrom<String> for PageSize {
 
     fn try_from(text: String) -> Result<Self, Self::Error> {
         let size = text.parse().ok();
-        let size = size.filter(|size| (1..=Self::MOST).contains(size));
+        let size = size.filter(|size| (1..=Self::MAX).contains(size));
         size.map(Self)
-            .ok_or_else(|| format!("expected 1 to {}", Self::MOST))
+            .ok_or_else(|| format!("expected 1 to {}", Self::MAX))
     }
 }
 

@@ -13,7 +13,7 @@ use heartprobe_net::xdp_socket::{FlushError, XdpSocket};
 use probe_common::index::InterfaceIndex;
 
 /// How many queues are tried, if other sockets hold them.
-const MOST_QUEUES: u32 = 64;
+const MAX_QUEUES: u32 = 64;
 
 /// Why an interface cannot be used with AF_XDP.
 #[derive(Debug, thiserror::Error)]
@@ -87,7 +87,7 @@ pub fn open_queues(
     wanted: usize,
 ) -> Result<Vec<TransmitQueue>, QueueError> {
     let (mut queues, mut failure) = (Vec::new(), QueueError::Taken);
-    for number in 0..MOST_QUEUES {
+    for number in 0..MAX_QUEUES {
         match open(interface, number, mac) {
             Ok(queue) => queues.push(queue),
             Err(QueueError::Taken) => {}

@@ -26,7 +26,7 @@ const LONGEST_WAIT: Duration = Duration::from_millis(50);
 const NAME_WAIT: Duration = Duration::from_millis(5);
 
 /// Enough for the probes that are due together.
-const MOST_SPARES: usize = 256;
+const MAX_SPARES: usize = 256;
 
 /// The bits of a token for the number of a connection; the others are for its queue.
 const NUMBER_BITS: u32 = 48;
@@ -300,7 +300,7 @@ impl<T> Dialer<T> {
             if let Some(over) = entry.attempt.take_if(|attempt| attempt.is_over()) {
                 self.open -= 1;
                 self.open_yielding -= usize::from(entry.yields);
-                if self.spares.len() < MOST_SPARES {
+                if self.spares.len() < MAX_SPARES {
                     self.spares.extend(over.into_spare());
                 }
             }

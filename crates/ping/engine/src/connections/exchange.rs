@@ -19,7 +19,7 @@ use heartprobe_verdicts::connection::{CertificateChain, Failure, HeadReader};
 const MOST_BYTES: usize = 2 * HeadReader::MOST_BYTES;
 
 /// The same while a body is searched. It leaves room for the framing of small chunks and records.
-const MOST_BYTES_WITH_BODY: usize = 8 * MOST_SEARCHED;
+const MAX_BYTES_WITH_BODY: usize = 8 * MOST_SEARCHED;
 
 /// One request.
 pub(super) struct Exchange {
@@ -108,7 +108,7 @@ impl Exchange {
     fn has_read_enough(&self) -> bool {
         self.received
             > if self.is_in_body() {
-                MOST_BYTES_WITH_BODY
+                MAX_BYTES_WITH_BODY
             } else {
                 MOST_BYTES
             }

@@ -40,7 +40,7 @@ const MAX_RATE_BEHIND: f64 = 10_000.0;
 const SCARCE: Duration = Duration::from_secs(1);
 
 /// Maximum number of retries handled per turn, so that scheduled pings do not wait for them.
-const MOST_A_TURN: usize = 256;
+const MAX_PER_TURN: usize = 256;
 
 /// The capacity that is kept allocated after an outage, in targets.
 const KEPT: usize = 1_024;
@@ -194,7 +194,7 @@ impl Retries {
         }
         self.budget.refill(scheduled, context.share.of, now);
         let (mut first, mut urgent, mut early) = (Vec::new(), Vec::new(), Vec::new());
-        for _ in 0..MOST_A_TURN {
+        for _ in 0..MAX_PER_TURN {
             let Some(series) = self.pop_due(now) else {
                 break;
             };

@@ -195,7 +195,7 @@ proptest! {
         for (target, ms) in intervals.iter().enumerate() {
             let times = pings.remove(&(target as u32)).unwrap_or_default();
             // Its first may have been due in a tick that had begun before.
-            prop_assert!(times.len() as u64 >= (now - start).saturating_sub(nanos(LONGEST_TICK)) / (ms * MS));
+            prop_assert!(times.len() as u64 >= (now - start).saturating_sub(nanos(MAX_TICK)) / (ms * MS));
             prop_assert!(times.windows(2).all(|w| w[1] - w[0] == ms * MS));
         }
     }
@@ -211,7 +211,7 @@ proptest! {
         while now < 5 * round {
             let turn = now;
             for (target, at) in collect(&mut schedule, turn) {
-                prop_assert!(at <= turn && turn - at <= nanos(MOST_LAG));
+                prop_assert!(at <= turn && turn - at <= nanos(MAX_LAG));
                 now += cost * MS;
                 prop_assert!(now - last[target as usize] <= round + 500 * MS);
                 last[target as usize] = now;

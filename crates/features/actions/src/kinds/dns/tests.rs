@@ -65,7 +65,7 @@ fn ask(
     let answer = zone()
         .answer(&question.to_vec().unwrap(), Some(addresses), by_tcp)
         .unwrap();
-    assert!(by_tcp || answer.len() <= usize::from(edns.unwrap_or(512).min(MOST_UDP)));
+    assert!(by_tcp || answer.len() <= usize::from(edns.unwrap_or(512).min(MAX_UDP)));
     Message::from_vec(&answer).unwrap()
 }
 

@@ -180,10 +180,10 @@ fn requests_are_limited_per_monitor_and_in_total() {
             .count()
     };
     for monitor in 1..=4 {
-        assert_eq!(served(&mut trial, monitor), MOST_OF_ONE);
+        assert_eq!(served(&mut trial, monitor), MAX_OF_ONE);
     }
     assert_eq!(served(&mut trial, 5), 0);
     trial.now += nanos(MEMORY);
     while trial.witness.end_next(Moment(trial.now)).is_some() {}
-    assert_eq!(served(&mut trial, 5), MOST_OF_ONE);
+    assert_eq!(served(&mut trial, 5), MAX_OF_ONE);
 }

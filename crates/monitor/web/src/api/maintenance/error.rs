@@ -6,7 +6,7 @@ use heartprobe_http::problem::Problem;
 use heartprobe_live::maintenance::HostsError;
 
 /// The maximum total length of the hosts, the reason and the cron expression, in bytes.
-pub(super) const MOST_TEXT: usize = 1_000;
+pub(super) const MAX_TEXT: usize = 1_000;
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum RequestError {
@@ -16,7 +16,7 @@ pub(super) enum RequestError {
     ForOrUntilUp,
     #[error("`until_up` and `incident` begin at once; leave out `start` and `cron`")]
     ScheduledList,
-    #[error("hosts and reason are too long: expected at most {MOST_TEXT} bytes")]
+    #[error("hosts and reason are too long: expected at most {MAX_TEXT} bytes")]
     TooLong,
     #[error("hosts and reason must be one line without invisible characters")]
     InvisibleCharacters,

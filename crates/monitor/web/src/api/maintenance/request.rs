@@ -9,7 +9,7 @@ use heartprobe_time::calendar::{Recurrence, time_zone};
 use heartprobe_values::{duration, is_invisible, moment};
 use serde::{Deserialize, Serialize};
 
-use super::error::{MOST_TEXT, RequestError};
+use super::error::{MAX_TEXT, RequestError};
 
 /// How far ahead a window can begin.
 const FURTHEST: Duration = Duration::from_hours(5 * 366 * 24);
@@ -61,7 +61,7 @@ impl MaintenanceRequest {
             return Err(RequestError::ScheduledList);
         }
         if self.hosts.len() + self.reason.len() + self.cron.as_ref().map_or(0, String::len)
-            > MOST_TEXT
+            > MAX_TEXT
         {
             return Err(RequestError::TooLong);
         }
