@@ -20,7 +20,7 @@ use crate::{
     evidence::{ADOPTION, Evidence},
     hosts::{HostId, Liveness, Participation, ZoneId},
     links::{Link, WINDOW},
-    search::{Failure, Finding, Search, Thresholds},
+    search::{Culprit, Failure, Search, Thresholds},
     suspect::Suspect,
 };
 
@@ -315,7 +315,7 @@ impl Judge {
         &mut self,
         kind: IncidentKind,
         over: &[Suspect],
-        findings: &[Finding],
+        findings: &[Culprit],
         failures: &[Failure],
         evidence: &mut Evidence,
     ) {

@@ -63,7 +63,7 @@ pub(crate) struct Thresholds {
 
 /// A guilty suspect.
 #[derive(Clone, Debug)]
-pub(crate) struct Finding {
+pub(crate) struct Culprit {
     pub suspect: Suspect,
     /// Failed and all trials, by side.
     pub failed: [f32; 2],
@@ -95,7 +95,7 @@ fn gain(failed: f32, trials: f32, usual: f32) -> f64 {
     failed * (rate / usual).ln() + passed
 }
 
-impl Finding {
+impl Culprit {
     pub fn total(&self) -> f32 {
         self.failed[0] + self.failed[1]
     }
@@ -141,7 +141,7 @@ pub(crate) struct Search<'a> {
     failures: &'a [Failure],
     thresholds: Thresholds,
     is_open: Vec<bool>,
-    candidates: Vec<Finding>,
+    candidates: Vec<Culprit>,
     numbers: HashMap<Suspect, usize>,
     /// The suspects whose links are explained.
     taken: Vec<Suspect>,
@@ -157,7 +157,7 @@ impl<'a> Search<'a> {
         thresholds: Thresholds,
         taken: &[Suspect],
         known: &[Suspect],
-    ) -> Vec<Finding> {
+    ) -> Vec<Culprit> {
         let mut search = Self {
             evidence,
             failures,
@@ -219,7 +219,7 @@ impl<'a> Search<'a> {
                     return;
                 }
                 let at = *numbers.entry(suspect).or_insert_with(|| {
-                    candidates.push(Finding {
+                    candidates.push(Culprit {
                         suspect,
                         failed: [0.0; 2],
                         trials: [0.0; 2],
@@ -311,7 +311,7 @@ impl<'a> Search<'a> {
                 .fold(0.0, f32::max);
             let comparable =
                 candidates().filter(|(_, one)| one.rate() >= worst * COMPARABLE * one.leniency());
-            let gain = |one: &Finding| one.gain(self.thresholds.noise);
+            let gain = |one: &Culprit| one.gain(self.thresholds.noise);
             let likeliest = comparable
                 .clone()
                 .map(|(_, one)| one)
@@ -339,7 +339,7 @@ impl<'a> Search<'a> {
     }
 
     /// Returns whether a candidate exceeds the thresholds. `failed` is the weight of all unexplained failures.
-    fn is_guilty(&self, candidate: &Finding, failed: f32) -> bool {
+    fn is_guilty(&self, candidate: &Culprit, failed: f32) -> bool {
         let Thresholds {
             rate,
             contending_rate,
@@ -360,7 +360,7 @@ impl<'a> Search<'a> {
 
     /// Returns whether enough remains of a candidate's failures without its worst hosts, which may be broken or lying. For a host
     /// only the reports of others count.
-    fn is_confirmed(&self, candidate: &Finding) -> bool {
+    fn is_confirmed(&self, candidate: &Culprit) -> bool {
         let is_host = matches!(candidate.suspect, Suspect::Host(_));
         let mut rest: Vec<_> = candidate
             .failures

@@ -52,7 +52,7 @@ pub struct Question<'a> {
 
 /// A scope with the bad hosts that it explains.
 #[derive(Debug)]
-pub struct Finding {
+pub struct FailedScope {
     /// The scope.
     pub scope: IncidentScope,
     /// Its bad hosts, and dead parents that lead to them.
@@ -64,7 +64,7 @@ pub struct Finding {
 }
 
 /// Returns the findings, the most significant first, and the hosts that none explains.
-pub fn search(domains: &Domains, question: &Question<'_>) -> (Vec<Finding>, Vec<TargetIndex>) {
+pub fn search(domains: &Domains, question: &Question<'_>) -> (Vec<FailedScope>, Vec<TargetIndex>) {
     if question.bad.len() < 2 {
         return (Vec::new(), question.bad.to_vec());
     }
@@ -413,7 +413,7 @@ impl<'a> Search<'a> {
     }
 
     /// Removes the bad hosts of a candidate, their bad parents, and the bad hosts behind those.
-    fn take(&mut self, candidate: Candidate) -> Option<Finding> {
+    fn take(&mut self, candidate: Candidate) -> Option<FailedScope> {
         let inside = self.bad.iter().filter(|(_, own)| candidate.contains(own));
         let mut hosts: Vec<_> = inside.map(|own| own.0).collect();
         let (others, other_bad) = (
@@ -473,7 +473,7 @@ impl<'a> Search<'a> {
             }
             _ => first.clone(),
         };
-        (!hosts.is_empty()).then_some(Finding {
+        (!hosts.is_empty()).then_some(FailedScope {
             scope,
             hosts,
             size: candidate.size,

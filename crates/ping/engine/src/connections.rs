@@ -28,7 +28,7 @@ use probe_common::index::TargetIndex;
 pub(crate) use self::attempt::refusal;
 use self::worker::{Batch, DueProbe, Recorder, Worker};
 pub use self::{
-    attempt::{ConnectionRequest, Finding},
+    attempt::{ConnectionRequest, ProbeOutcome},
     dialer::{Dialer, descriptor_limit},
 };
 

@@ -23,7 +23,7 @@ mod witnesses;
 pub use self::{
     af_xdp::{AfXdpEngine, QueueError, TransmitQueue, open_queues},
     beats::BeatSockets,
-    connections::{ConnectionEngine, ConnectionRequest, Dialer, Finding, descriptor_limit},
+    connections::{ConnectionEngine, ConnectionRequest, Dialer, ProbeOutcome, descriptor_limit},
     kernel::KernelEngine,
     large_pings::{LargePings, LargeReply},
     outgoing::push as push_ping,

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
-use heartprobe_engine::{ConnectionRequest, Dialer, Finding};
+use heartprobe_engine::{ConnectionRequest, Dialer, ProbeOutcome};
 use heartprobe_os::clock;
 use heartprobe_time::Moment;
 use heartprobe_values::egress::Egress;
@@ -131,7 +131,7 @@ impl<W: Write> Connector<W> {
 }
 
 /// Counts a result for its host, and returns its line.
-fn count(host: &mut PingedHost, seq: u32, finding: &Finding) -> String {
+fn count(host: &mut PingedHost, seq: u32, finding: &ProbeOutcome) -> String {
     let shown = host.shown();
     let result = finding.result.for_host(host.address.ip());
     match result {

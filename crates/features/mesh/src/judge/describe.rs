@@ -11,7 +11,7 @@ use crate::{
     evidence::Evidence,
     hosts::HostId,
     links::{Link, WINDOW},
-    search::Finding,
+    search::Culprit,
     suspect::Suspect,
 };
 
@@ -75,7 +75,7 @@ pub(super) struct Facts {
 impl Facts {
     pub fn of(
         kind: IncidentKind,
-        finding: &Finding,
+        finding: &Culprit,
         links: &FailingLinks<'_>,
         since: u32,
         evidence: &Evidence,

@@ -54,7 +54,7 @@ impl ConnectionRequest<'_> {
 
 /// What a probe has found.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Finding {
+pub struct ProbeOutcome {
     /// Its result.
     pub result: ConnectionResult,
     /// The server of its last redirect.
@@ -63,7 +63,7 @@ pub struct Finding {
     pub chains: [Option<CertificateChain>; 2],
 }
 
-impl Finding {
+impl ProbeOutcome {
     pub(super) const fn new(result: ConnectionResult, redirected_to: Option<Arc<str>>) -> Self {
         Self {
             result,
@@ -162,7 +162,7 @@ impl Attempt {
         has_error: bool,
         elapsed: Elapsed,
         buffer: &mut [u8],
-    ) -> Option<Finding> {
+    ) -> Option<ProbeOutcome> {
         let result = self.next_result(has_error, elapsed, buffer)?;
         self.is_used_up = has_error || elapsed.total >= nanos(FIRST_RETRANSMISSION);
         Some(self.conclude(result))
@@ -198,7 +198,7 @@ impl Attempt {
         poller: &Poller,
         token: u64,
         elapsed: Elapsed,
-    ) -> Option<Finding> {
+    ) -> Option<ProbeOutcome> {
         let next = self
             .redirects
             .as_mut()?
@@ -215,9 +215,9 @@ impl Attempt {
         Some(self.conclude(result))
     }
 
-    fn conclude(&mut self, result: ConnectionResult) -> Finding {
+    fn conclude(&mut self, result: ConnectionResult) -> ProbeOutcome {
         self.has_result = true;
-        let mut finding = Finding::new(
+        let mut finding = ProbeOutcome::new(
             result,
             self.redirects.as_deref().and_then(Redirects::origin),
         );
@@ -229,7 +229,7 @@ impl Attempt {
     }
 
     /// Returns the finding of a probe that has no result at its timeout.
-    pub(super) fn expire(mut self, elapsed: Elapsed) -> Finding {
+    pub(super) fn expire(mut self, elapsed: Elapsed) -> ProbeOutcome {
         self.collect_chain();
         self.conclude(self.timed_out(elapsed))
     }

@@ -12,7 +12,7 @@ use heartprobe_time::{Moment, nanos};
 use heartprobe_verdicts::connection::ConnectionResult;
 
 use super::{
-    attempt::{Attempt, ConnectionRequest, Finding, SocketKind},
+    attempt::{Attempt, ConnectionRequest, ProbeOutcome, SocketKind},
     elapsed::Elapsed,
 };
 
@@ -249,7 +249,7 @@ impl<T> Dialer<T> {
     ///
     /// # Errors
     /// If no connection can continue.
-    pub fn advance(&mut self, mut found: impl FnMut(&T, Finding)) -> io::Result<bool> {
+    pub fn advance(&mut self, mut found: impl FnMut(&T, ProbeOutcome)) -> io::Result<bool> {
         self.looked = clock::monotonic();
         let changes = if self.open == 0 {
             Vec::new()
@@ -310,7 +310,7 @@ impl<T> Dialer<T> {
 
     /// Removes and returns a connection whose timeout had ended at the last [`Self::advance`], with its finding.
     /// That repeats no certificates which were reported before.
-    pub fn pop_ended(&mut self) -> Option<(T, Finding)> {
+    pub fn pop_ended(&mut self) -> Option<(T, ProbeOutcome)> {
         let (entry, timeout) = self.queues.iter_mut().find_map(|queue| {
             let entry = queue
                 .entries
@@ -327,9 +327,9 @@ impl<T> Dialer<T> {
         }
         let elapsed = entry.elapsed(self.looked, self.stalled, timeout);
         let finding = match (entry.result, entry.attempt) {
-            (Some(result), _) => Finding::new(result, entry.redirected_to),
+            (Some(result), _) => ProbeOutcome::new(result, entry.redirected_to),
             (None, Some(attempt)) => attempt.expire(elapsed),
-            (None, None) => Finding::new(ConnectionResult::Unsent, None),
+            (None, None) => ProbeOutcome::new(ConnectionResult::Unsent, None),
         };
         Some((entry.tag, finding))
     }

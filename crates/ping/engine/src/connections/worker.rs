@@ -30,7 +30,7 @@ use probe_common::{
     maps::Fate,
 };
 
-use super::{ConnectionRequest, Dialer, Finding, dialer::Priority};
+use super::{ConnectionRequest, Dialer, ProbeOutcome, dialer::Priority};
 use crate::socket::log::log_connect_error;
 
 /// Ended connections are batched for this long, because each report wakes the prober.
@@ -346,7 +346,7 @@ impl Recorder {
     }
 
     /// Records a result as soon as it is known, as the receivers of pongs do.
-    fn record(&self, due: &DueProbe, policy: &AnswerPolicy, finding: Finding) {
+    fn record(&self, due: &DueProbe, policy: &AnswerPolicy, finding: ProbeOutcome) {
         if !self.is_current(due) {
             return;
         }

@@ -9,7 +9,7 @@ use super::{machines, scopes};
 use crate::{
     HostCondition, IncidentKind, IncidentScope, Rule,
     domains::Extent,
-    search::Finding,
+    search::FailedScope,
     tracker::{
         due::facts::Facts,
         thresholds::{MAX_SEPARATE_SITES, MAX_SITE_PAGES, MIN_SHARED_HOSTS, OUTAGE_INTERVALS},
@@ -21,9 +21,9 @@ use crate::{
 pub fn narrow(
     facts: &Facts<'_>,
     topic: &Topic,
-    mut finding: Finding,
+    mut finding: FailedScope,
     lone: &mut Vec<TargetIndex>,
-) -> Vec<Finding> {
+) -> Vec<FailedScope> {
     let applies = matches!(topic.kind, IncidentKind::Loss | IncidentKind::Slow)
         && !matches!(finding.scope, IncidentScope::Parent(_));
     let Some(sites) = Sites::new(facts.step).filter(|_| applies) else {
@@ -57,9 +57,9 @@ pub fn narrow(
 
 /// Gives many sites that begin to lose pings together one finding, or a carrier's fault would page
 /// for each.
-pub fn merge(facts: &Facts<'_>, topic: &Topic, findings: &mut Vec<Finding>) {
+pub fn merge(facts: &Facts<'_>, topic: &Topic, findings: &mut Vec<FailedScope>) {
     let topology = &facts.step.settings.topology;
-    let is_site = |finding: &Finding| matches!(&finding.scope, IncidentScope::Labels(own) if own.len() == 1 && topology.first() == Some(&own[0].0));
+    let is_site = |finding: &FailedScope| matches!(&finding.scope, IncidentScope::Labels(own) if own.len() == 1 && topology.first() == Some(&own[0].0));
     let count = findings.iter().filter(|own| is_site(own)).count();
     if topic.kind != IncidentKind::Loss || count <= MAX_SITE_PAGES {
         return;
@@ -68,7 +68,7 @@ pub fn merge(facts: &Facts<'_>, topic: &Topic, findings: &mut Vec<Finding>) {
         .extract_if(.., |own| is_site(own))
         .reduce(|mut all, next| {
             all.hosts.extend(next.hosts);
-            Finding {
+            FailedScope {
                 size: all.size + next.size,
                 elsewhere: next.elsewhere,
                 ..all
@@ -76,7 +76,7 @@ pub fn merge(facts: &Facts<'_>, topic: &Topic, findings: &mut Vec<Finding>) {
         });
     findings.extend(merged.map(|mut all| {
         sort(&mut all.hosts);
-        Finding {
+        FailedScope {
             scope: facts.domains().narrowest(&all.hosts, topology),
             ..all
         }

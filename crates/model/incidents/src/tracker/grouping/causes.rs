@@ -5,7 +5,7 @@ use probe_common::index::TargetIndex;
 use super::{machines, parents, scopes};
 use crate::{
     IncidentKind, IncidentScope, Rule,
-    search::Finding,
+    search::FailedScope,
     tracker::{
         due::{census::is_emergency, emergencies, facts::Facts, rules, waiting::Phase},
         thresholds::{
@@ -32,7 +32,7 @@ pub fn shared(facts: &Facts<'_>, topic: &Topic) -> (Vec<Decision>, Vec<TargetInd
         let window = interval_of(facts.fleet, **host) * OUTAGE_INTERVALS;
         (facts.waiting.waits_since(**host)).is_none_or(|since| facts.now <= since + window)
     };
-    let rule = |finding: &Finding| {
+    let rule = |finding: &FailedScope| {
         let (hosts, shared) = (&finding.hosts, MIN_SHARED_HOSTS as usize);
         let mut causes = hosts.clone();
         causes.retain(|&host| {
@@ -125,7 +125,7 @@ fn is_one_cause(
     facts: &Facts<'_>,
     topic: &Topic,
     loose: &[TargetIndex],
-    findings: &[Finding],
+    findings: &[FailedScope],
 ) -> bool {
     let machines = machines::split(facts.fleet, topic, loose).len();
     let is_eager = |&host: &TargetIndex| {
@@ -146,7 +146,7 @@ fn is_one_cause(
 }
 
 /// Returns whether so many hosts of a scope work that the scope may not be the cause.
-fn is_partial(facts: &Facts<'_>, topic: &Topic, finding: &Finding) -> bool {
+fn is_partial(facts: &Facts<'_>, topic: &Topic, finding: &FailedScope) -> bool {
     topic.service.is_some()
         || 10 * (finding.hosts.len() as u32) < 9 * finding.size
             && parents::dead_parent(facts, topic, &finding.hosts).is_none()
@@ -156,7 +156,7 @@ fn is_partial(facts: &Facts<'_>, topic: &Topic, finding: &Finding) -> bool {
 fn merge_simultaneous(
     facts: &Facts<'_>,
     topic: &Topic,
-    findings: &mut Vec<Finding>,
+    findings: &mut Vec<FailedScope>,
     mut hosts: Vec<TargetIndex>,
 ) {
     if !is_one_cause(facts, topic, &hosts, findings) {
@@ -174,7 +174,7 @@ fn merge_simultaneous(
         let domains = facts.domains();
         let scope = domains.narrowest(&hosts, &facts.step.settings.topology);
         let size = domains.size(&domains.extent(&scope));
-        findings.push(Finding {
+        findings.push(FailedScope {
             scope,
             hosts,
             size,

@@ -7,7 +7,7 @@ use probe_common::index::TargetIndex;
 use super::{by_site, machines, scopes};
 use crate::{
     IncidentScope, Rule,
-    search::Finding,
+    search::FailedScope,
     tracker::{
         due::{elastic, facts::Facts, standing::Standing, waiting::Phase},
         thresholds::{FLOOD_HOSTS, MIN_PARTIAL_SCOPES},
@@ -29,7 +29,7 @@ pub fn decide(facts: &Facts<'_>, topic: &Topic, due: &[TargetIndex]) -> Vec<Deci
     drop_spare(facts, topic, &mut lone);
     let decide = |scope, hosts| Decision::new(Rule::Immediate, topic, scope, hosts);
     // If several scopes are each under 5 % affected, blame none.
-    let is_sparse = |finding: &Finding| 20 * (finding.hosts.len() as u32) < finding.size;
+    let is_sparse = |finding: &FailedScope| 20 * (finding.hosts.len() as u32) < finding.size;
     let is_scattered = findings.iter().filter(|own| is_sparse(own)).count() >= MIN_PARTIAL_SCOPES;
     if is_scattered || lone.len() > FLOOD_HOSTS.max(facts.step.settings.max_open) {
         let sparse = findings.extract_if(.., |own| is_scattered && is_sparse(own));

@@ -7,7 +7,7 @@ use probe_common::index::TargetIndex;
 use super::machines;
 use crate::{
     Headline, IncidentScope, Rule,
-    search::{Finding, Question, search},
+    search::{FailedScope, Question, search},
     tracker::{
         due::{census::DomainIndex, emergencies::DueDomain, facts::Facts, standing::Standing},
         thresholds::MIN_SHARED_HOSTS,
@@ -21,7 +21,7 @@ pub fn find(
     facts: &Facts<'_>,
     topic: &Topic,
     bad: &[TargetIndex],
-) -> (Vec<Finding>, Vec<TargetIndex>) {
+) -> (Vec<FailedScope>, Vec<TargetIndex>) {
     let domains = facts.domains();
     if bad.len() < MIN_SHARED_HOSTS as usize
         && bad.iter().all(|&host| domains.as_parent(host).is_none())

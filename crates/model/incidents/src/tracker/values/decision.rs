@@ -7,7 +7,7 @@ use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
 
 use super::topic::Topic;
-use crate::{IncidentScope, Rule, Severity, search::Finding};
+use crate::{IncidentScope, Rule, Severity, search::FailedScope};
 
 /// Who is notified of a host. Messages to others never delay the host's own.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,7 +74,7 @@ impl Decision {
         }
     }
 
-    pub fn of(rule: Rule, topic: &Topic, finding: Finding) -> Self {
+    pub fn of(rule: Rule, topic: &Topic, finding: FailedScope) -> Self {
         Self {
             elsewhere: Some(finding.elsewhere),
             ..Self::new(rule, topic, finding.scope, finding.hosts)
