@@ -8,9 +8,9 @@ use std::{
     time::{Duration, Instant, SystemTime},
 };
 
-use heartprobe_rig::monitor::poll;
+use heartprobe_rig::monitor::{is_ready, poll};
 use heartprobe_tests::{
-    daemon::Daemon,
+    daemon::{Daemon, folder},
     net::Net,
     prometheus::{Prometheus, jobs_for_large_fleets},
     repository,
@@ -130,7 +130,12 @@ pub fn add_group(daemon: &Daemon<'_>, lists: &Path) {
 pub fn start_monitor<'a>(net: &'a Net, inventory: Inventory, lists: &Path) -> Daemon<'a> {
     inventory.write(lists, 0);
     let config = config(lists, inventory.has_services);
-    let daemon = with_priority(PRIORITY, || Daemon::run(&net.monitor, &config));
+    let started = Instant::now();
+    let daemon = with_priority(PRIORITY, || {
+        Daemon::run_unready(folder(), &net.monitor, &config)
+    });
+    poll(WITHIN, || is_ready(net.monitor.shared()).then_some(())).expect("all hosts are probed");
+    println!("The monitor is ready after {:.1?}.", started.elapsed());
     let is_judged = || {
         let targets = &daemon.json("summary")["groups"][0]["targets"];
         (targets["pending"].is_null() && !targets["dead"].is_null()).then_some(())
