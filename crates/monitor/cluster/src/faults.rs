@@ -130,6 +130,16 @@ pub struct Fault {
     pub subject: Option<FaultSubject>,
 }
 
+impl Fault {
+    /// Returns how long this fault has lasted when it becomes due.
+    pub fn allowance(&self) -> Duration {
+        [FaultSource::Lists, FaultSource::Overload]
+            .into_iter()
+            .find(|source| source.cause() == self.cause)
+            .map_or(UNWATCHED_AFTER, FaultSource::allowance)
+    }
+}
+
 /// The faults of all monitors. It is a board of the live state.
 #[derive(Debug, Default)]
 pub struct Faults(Mutex<KnownFaults>);
@@ -289,6 +299,20 @@ mod tests {
         assert_eq!((&*later[0].text, later[0].is_due), ("second", true));
         faults.set(FaultSource::Reload, None);
         assert_eq!(faults.all(began), []);
+    }
+
+    #[test]
+    fn fault_reports_the_allowance_of_its_source() {
+        for (source, seconds) in [
+            (FaultSource::Overload, 45),
+            (FaultSource::Reload, 60),
+            (FaultSource::Lists, 600),
+        ] {
+            let faults = Faults::default();
+            faults.set(source, Some("text".into()));
+            let allowance = faults.all(clock::monotonic())[0].allowance();
+            assert_eq!(allowance.as_secs(), seconds, "{source:?}");
+        }
     }
 
     #[test]

@@ -57,9 +57,10 @@ pub fn findings(live: &Live, metrics: &MonitorMetrics, now: Moment, time: u64) -
     let findings = by_id.into_iter().filter_map(|(id, mut faults)| {
         faults.sort_by_key(|fault| (!fault.is_due, &fault.text));
         let summary = first_of(faults.iter().map(|fault| fault.text.clone()))?;
+        let since = time.saturating_sub(faults[0].allowance().as_millis() as u64);
         Some(Finding {
             is_explained: !faults[0].is_due,
-            ..Finding::unwatched(&id, Severity::Warning, summary, super::began(time))
+            ..Finding::unwatched(&id, Severity::Warning, summary, since)
         })
     });
     findings.collect()
