@@ -9,6 +9,9 @@
 //!
 //! A host that is down and in maintenance is left out of `at_most`, unless that holds for its whole
 //! group: the verdicts may be wrong, and an empty load balancer helps no one.
+//!
+//! A host in an announced restart gives up its place for one that has failed, because only its
+//! agent may be restarting.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque},
@@ -68,13 +71,15 @@ pub struct Candidate {
     pub is_up: bool,
 }
 
-/// The subjects that maintenance concerns.
+/// The subjects that maintenance or an announced restart concerns.
 #[derive(Clone, Debug, Default)]
 pub struct Windows {
     /// The covered subjects that are down in a window, whether they are candidates or not.
     pub down: HashSet<Subject>,
     /// The candidates in a window, if the rule acts on `maintenance`.
     pub matching: HashSet<Subject>,
+    /// The candidates outside windows that match only because of an announced restart.
+    pub restarting: HashSet<Subject>,
 }
 
 /// What has changed.
@@ -107,8 +112,8 @@ pub struct Selection {
     /// The subjects that the limit has released, for as long as they remain candidates.
     displaced: BTreeSet<Subject>,
     windows: Windows,
-    /// The active subjects that have matched during a window. Their return is not the end of an
-    /// outage, so they free their places at once.
+    /// The active subjects that have matched during a window or an announced restart. Their return
+    /// is not the end of an outage, so they free their places at once.
     planned: HashSet<Subject>,
     /// The flapping subjects that have been active. Their next start waits for [`FLAPPING_WAIT`].
     pub(crate) flapping: HashSet<Subject>,
@@ -254,7 +259,10 @@ impl Selection {
         sort_by_rank(&mut matching, |(is_new, _, subject)| {
             // A failed host needs its place more than a healthy one in a window does.
             let is_planned = self.windows.matching.contains(subject);
-            4 * i128::from(up.contains(subject)) + 2 * i128::from(*is_new) + i128::from(is_planned)
+            let is_restarting = self.windows.restarting.contains(subject);
+            [up.contains(subject), is_restarting, *is_new, is_planned]
+                .into_iter()
+                .fold(0, |rank, comes_later| 2 * rank + i128::from(comes_later))
         });
         let exempt = self.exempt_by_group(groups);
         let gone = self.active.iter();
@@ -308,8 +316,12 @@ impl Selection {
         decision.ended = ended.cloned().collect();
         self.displaced.extend(decision.ended.iter().cloned());
         (self.displaced).retain(|own| self.matching.contains_key(own) && !active.contains(own));
-        let is_planned =
-            |own: &&Subject| self.planned.contains(*own) || self.windows.matching.contains(*own);
+        let planned = [
+            &self.planned,
+            &self.windows.matching,
+            &self.windows.restarting,
+        ];
+        let is_planned = |own: &&Subject| planned.iter().any(|set| set.contains(*own));
         self.planned = active.iter().filter(is_planned).cloned().collect();
         self.active = active;
         if !decision.started.is_empty() || !decision.ended.is_empty() {

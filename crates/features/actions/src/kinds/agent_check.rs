@@ -107,7 +107,7 @@ impl AgentCheck {
 
     pub(crate) fn word_for(&self, server: &Subject, state: State, targets: &RuleTargets) -> String {
         // An empty line would leave it drained, and HAProxy could lose more servers than `at_most`.
-        if targets.displaced.contains(server) && state == State::Zombie {
+        if targets.displaced.contains(server) && matches!(state, State::Zombie | State::Critical) {
             return self.word(State::Up, false);
         }
         self.word(state, targets.active.contains(server))

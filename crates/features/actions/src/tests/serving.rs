@@ -189,6 +189,37 @@ fn restarting_host_that_misses_icmp_leaves_at_its_last_ping() {
 }
 
 #[test]
+fn restarting_host_gives_its_place_to_a_failed_one() {
+    let rule = balancer();
+    let Action::AgentCheck(check) = rule.action.clone() else {
+        unreachable!()
+    };
+    for (restarting, failed) in [(Critical, Dead), (Up, Zombie)] {
+        let mut pool = Pool::new(rule.clone());
+        pool.set(0, [restarting, Critical]);
+        assert_eq!(pool.active(20), ["0"]);
+        pool.set(1, [failed, Dead]);
+        assert_eq!(pool.active(1), ["1"]);
+        assert_eq!(pool.active(60), ["1"]);
+        let fleet = pool.actor.live.fleet.load();
+        let server = Subject::Target(fleet.id_of(fleet.target(TargetIndex(0)).unwrap()));
+        let targets = pool.actor.runner.rule_targets.load_full().unwrap();
+        assert_eq!(check.word_for(&server, restarting, &targets), "up 100%");
+    }
+}
+
+#[test]
+fn restarted_host_frees_its_place_at_once() {
+    let mut pool = Pool::new(balancer());
+    pool.set(0, [Critical, Critical]);
+    assert_eq!(pool.active(20), ["0"]);
+    pool.set(0, [Up, Up]);
+    assert_eq!(pool.active(1), NOTHING);
+    pool.set(1, [Dead, Dead]);
+    assert_eq!(pool.active(1), ["1"]);
+}
+
+#[test]
 fn overdue_service_neither_drains_its_host_nor_keeps_it_out() {
     // With `Pending`, only other monitors hear the service.
     for opinion in [Critical, State::Pending] {

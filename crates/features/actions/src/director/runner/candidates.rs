@@ -12,7 +12,7 @@ use probe_common::index::{ServiceIndex, TargetIndex};
 use crate::{
     ActionRule, Coverage, ReportedState,
     decision::{
-        announcements::RuleVerdicts,
+        announcements::{RuleVerdicts, is_derived},
         observation::Observation,
         selection::{Candidate, Windows},
     },
@@ -27,6 +27,8 @@ pub struct Match {
     since: Moment,
     /// Whether its own window or that of a parent covers it.
     in_maintenance: bool,
+    /// Whether the rule has derived its state from an announced restart.
+    is_restarting: bool,
     /// See [`ActionRule::has_evidence`].
     pub has_evidence: bool,
 }
@@ -118,6 +120,7 @@ impl RuleView<'_> {
                 reason: rule.reason(state, is_lossy, in_maintenance)?,
                 since: verdict.since(),
                 in_maintenance: in_maintenance || parents.cover(overview, index),
+                is_restarting: is_derived(verdict),
                 has_evidence: rule.has_evidence(self.observation, (index, None), state, self.now),
             })
         })
@@ -136,6 +139,7 @@ impl RuleView<'_> {
                 reason: self.rule.reason(state, false, in_maintenance)?,
                 since: verdict.since(),
                 in_maintenance: in_maintenance || parents.cover(overview, target),
+                is_restarting: is_derived(verdict),
                 has_evidence: self.rule.has_evidence(
                     self.observation,
                     (target, Some(service)),
@@ -194,16 +198,20 @@ impl RuleView<'_> {
         hosts.map(SubjectIndex::Target).chain(services).collect()
     }
 
-    /// Names the subjects that maintenance concerns.
+    /// Names the subjects that maintenance or an announced restart concerns.
     pub fn windows(&self, down: &[SubjectIndex], matches: &[Match]) -> Windows {
         let subject = |index: &SubjectIndex| index.subject(&self.overview.fleet);
         let acts_on_windows = self.rule.states.contains(&ReportedState::Maintenance);
         let matching = matches
             .iter()
             .filter(|own| acts_on_windows && own.in_maintenance);
+        let restarting = matches
+            .iter()
+            .filter(|own| own.is_restarting && !own.in_maintenance);
         Windows {
             down: down.iter().filter_map(subject).collect(),
             matching: matching.filter_map(|own| subject(&own.index)).collect(),
+            restarting: restarting.filter_map(|own| subject(&own.index)).collect(),
         }
     }
 
