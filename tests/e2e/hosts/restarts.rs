@@ -25,6 +25,7 @@ fn restarts(files: &Path) -> usize {
     lines.unwrap_or_default().lines().count()
 }
 
+/// The monitor starts before the agent, so the host may rightly be dead before a test begins.
 fn deaths(daemon: &Daemon<'_>) -> u64 {
     let scrape = daemon.scrape();
     scrape.changes_to("dead") + scrape.changes_to("zombie")
@@ -46,6 +47,7 @@ fn failed_service_is_restarted_within_its_limit() {
     );
     let agent = Agent::start(&net, &config);
     until_up(&daemon, &["agent", "work"], &agent);
+    let before = deaths(&daemon);
 
     fs::remove_file(&works).expect("it was there");
     agent.until_logged("work was restarted");
@@ -54,7 +56,7 @@ fn failed_service_is_restarted_within_its_limit() {
     daemon.holds(HOST, State::Up, 4);
     assert_eq!(
         (restarts(files.path()), deaths(&daemon)),
-        (1, 0),
+        (1, before),
         "{}",
         daemon.log()
     );
@@ -74,12 +76,13 @@ fn stopped_agent_announces_its_restart() {
     let daemon = monitor(&net, "agent, work");
     let mut agent = Agent::start(&net, &work.check());
     until_up(&daemon, &["agent", "work"], &agent);
+    let before = deaths(&daemon);
     agent.process.signal(Signal::TERM);
     assert_eq!(agent.process.exit(RUN).code(), Some(0));
     daemon.until_state(HOST, State::Critical);
     // Long enough for pings and sessions to make it dead.
     daemon.holds(HOST, State::Critical, 8);
-    assert_eq!(deaths(&daemon), 0, "{}", daemon.log());
+    assert_eq!(deaths(&daemon), before, "{}", daemon.log());
 
     let config = format!("restart_time: 3s\n{}", work.check());
     let agent = agent.restart(&net, &config);
@@ -107,6 +110,7 @@ fn script_announces_the_restart_of_a_checked_service() {
     let daemon = monitor(&net, "agent, work");
     let agent = Agent::start(&net, &work.check());
     until_up(&daemon, &["agent", "work"], &agent);
+    let before = deaths(&daemon);
 
     let mut command = heartprobe();
     command.args([
@@ -127,7 +131,7 @@ fn script_announces_the_restart_of_a_checked_service() {
     work.process.exit(RUN);
     daemon.until_service(HOST, "work", State::Critical, after(4));
     daemon.holds(HOST, State::Up, 8);
-    assert_eq!(deaths(&daemon), 0, "{}", daemon.log());
+    assert_eq!(deaths(&daemon), before, "{}", daemon.log());
 
     let mut work = Work::start(&net, files.path());
     until_up(&daemon, &["agent", "work"], &agent);
