@@ -290,7 +290,9 @@ impl Selection {
             let others = if is_new { *kept - own } else { 0 };
             let covered = groups.get(group).copied().unwrap_or_default();
             // While discovery is incomplete, the limit is too low, and must not put a subject back into service.
-            let stays = !is_new && (covered.is_incomplete || keeps_down && !up.contains(&subject));
+            let stays = !is_new
+                && !self.windows.restarting.contains(&subject)
+                && (covered.is_incomplete || keeps_down && !up.contains(&subject));
             let exempt = exempt.get(group).copied().unwrap_or(0);
             let counts = exempt == 0 || !self.windows.down.contains(&subject);
             if counts && !stays && *taken + others >= limits.limit(covered.members - exempt) {

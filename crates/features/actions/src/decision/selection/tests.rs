@@ -300,3 +300,19 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn restarting_hosts_exceed_no_limit_while_discovery_is_incomplete() {
+    let (mut selection, mut groups) = (Selection::default(), members(10));
+    groups.get_mut("web").unwrap().is_incomplete = true;
+    selection.set_windows(Windows {
+        restarting: (0..3).map(|number| host("web", number)).collect(),
+        ..Windows::default()
+    });
+    for (down, expected) in [(0..3, [0, 1, 2]), (0..5, [0, 3, 4])] {
+        let limits = ActionLimits::default();
+        selection.decide(limits, 0, &groups, dead_since(1, down), Moment(SECOND));
+        let expected = expected.map(|number| host("web", number));
+        assert_eq!(*selection.active(), BTreeSet::from(expected));
+    }
+}
