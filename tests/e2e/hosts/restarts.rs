@@ -102,6 +102,31 @@ fn stopped_agent_announces_its_restart() {
 }
 
 #[test]
+fn pings_that_an_announced_restart_misses_are_no_loss() {
+    require_root!();
+    let net = Net::new();
+    let mut agent = Agent::start(&net, "");
+    agent.until_logged("answering pings");
+    // The misses of a dead host are never loss.
+    let config = fleet(&[HOST]) + "    services: [agent]\n    dead_after: 200\n    retries: off\n";
+    let daemon = Daemon::run(&net.monitor, &config);
+    until_up(&daemon, &["agent"], &agent);
+    daemon.holds(HOST, State::Up, 10);
+    for (signal, is_loss) in [(Signal::TERM, false), (Signal::KILL, true)] {
+        agent.process.signal(signal);
+        agent.process.exit(RUN);
+        daemon.until("it has missed 20 pings", RUN, |scrape| {
+            scrape.missed(HOST) >= Some(20)
+        });
+        agent = agent.restart(&net, "");
+        until_up(&daemon, &["agent"], &agent);
+        let target = daemon.json(&format!("targets/test/{HOST}"));
+        let loss = target["loss"].as_f64().unwrap();
+        assert_eq!(loss > 0.25, is_loss, "{loss}\n{}", daemon.log());
+    }
+}
+
+#[test]
 fn script_announces_the_restart_of_a_checked_service() {
     require_root!();
     let net = Net::new();

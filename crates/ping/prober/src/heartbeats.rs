@@ -30,6 +30,7 @@ use heartprobe_rows::sessions::Sessions;
 use heartprobe_time::Moment;
 use heartprobe_verdicts::{
     cause::Cause,
+    host::AGENT,
     session::SilenceLimits,
     verdict::{PingState, State},
 };
@@ -165,9 +166,24 @@ impl Heartbeats {
     pub(super) fn note_answer(&mut self, target: TargetIndex, sent: Moment, needs_sockets: bool) {
         if let Some(host) = self.hosts.get_mut(target) {
             host.answered = sent;
+            host.is_restarting = false;
             if std::mem::replace(&mut host.needs_sockets, needs_sockets) != needs_sockets {
                 self.opened.extend(&host.services);
             }
+        }
+    }
+
+    /// Returns whether an announced restart explains the pings that a target has just missed.
+    pub(super) fn is_restarting(&self, target: TargetIndex) -> bool {
+        self.hosts
+            .get(target)
+            .is_some_and(|host| host.is_restarting)
+    }
+
+    /// Notes that a service is in an announced restart. That of the agent also covers the pings.
+    fn note_restart(&mut self, target: TargetIndex, service: &str) {
+        if let Some(host) = self.hosts.get_mut(target) {
+            host.is_restarting |= service == AGENT;
         }
     }
 

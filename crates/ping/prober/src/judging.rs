@@ -170,13 +170,21 @@ impl Prober {
             self.context.metrics.count_missed(class.group, before.state);
             record_result(&self.context, flight, PingResult::Missed);
             // A later ping has overtaken this one.
-            if flight.is_scheduled && was_alive(before, class) {
+            if flight.is_scheduled && self.was_alive(flight.target, before, class) {
                 let states = &self.context.observed.target_states;
                 states.record_loss(flight.target, 1, false, class.loss);
             }
             let path = self.context.path(row, flight).into();
             self.context.observed.paths.record_miss(flight.target, path);
         }
+    }
+
+    /// Returns whether a target's misses are loss. A host that is dead, booting or in an announced
+    /// restart has had an outage instead.
+    fn was_alive(&self, target: TargetIndex, before: PingState, class: &Class) -> bool {
+        before.missed < class.policy.dead_after
+            && !matches!(before.state, State::Dead | State::Pending | State::Unknown)
+            && !self.heartbeats.is_restarting(target)
     }
 
     fn record_miss(&mut self, row: &Row, flight: PingInFlight, before: PingState) {
@@ -199,6 +207,7 @@ impl Prober {
     fn record_answer(&mut self, row: &Row, flight: PingInFlight, before: PingState, now: Moment) {
         let (target, observed) = (flight.target, &self.context.observed);
         let class = self.context.class(row);
+        let was_alive = self.was_alive(target, before, class);
         self.heartbeats
             .note_answer(target, flight.at, self.ports.needs_sockets(target));
         self.fitness.answer(flight.at);
@@ -212,7 +221,7 @@ impl Prober {
         observed.paths.record_answer(target, path.into());
         observed.target_states.see_boot(target, row.boot());
         let missed = (self.follow_ups.confirmations).end_misses(target, before.missed);
-        let lost = if was_alive(before, class) { missed } else { 0 };
+        let lost = if was_alive { missed } else { 0 };
         observed
             .target_states
             .record_loss(target, lost, flight.is_scheduled, class.loss);
@@ -287,10 +296,4 @@ impl Prober {
         }
         self.conclude(target, after, now);
     }
-}
-
-/// Returns whether a target's misses are loss. A dead or booting host has had an outage instead.
-fn was_alive(before: PingState, class: &Class) -> bool {
-    before.missed < class.policy.dead_after
-        && !matches!(before.state, State::Dead | State::Pending | State::Unknown)
 }

@@ -25,6 +25,8 @@ pub(super) struct HostServices {
     pub(super) missed: Moment,
     /// Whether it answers only pings from sockets, so that acks need them too.
     pub(super) needs_sockets: bool,
+    /// Whether its agent has been in an announced restart since the last answered ping.
+    pub(super) is_restarting: bool,
 }
 
 impl ServiceHosts {

@@ -125,6 +125,9 @@ impl Heartbeats {
         if after == State::Dead {
             row.close_session();
         }
+        if is_planned && after == State::Critical {
+            self.note_restart(target, &context.service_name(service));
+        }
         let is_back = before == State::Critical && after == State::Up;
         let mut is_from_peer = false;
         if let Some(known) = self.get_mut(service) {
