@@ -166,11 +166,6 @@ impl<'a> RuleVerdicts<'a> {
     }
 }
 
-/// Returns whether [`RuleVerdicts`] has derived a verdict from an announced restart.
-pub fn is_derived(verdict: Verdict) -> bool {
-    verdict.bare_cause() == Cause::RestartAnnounced && verdict.state() != State::Critical
-}
-
 fn is_known_alive(verdict: Verdict) -> bool {
     let cause = verdict.bare_cause();
     cause.proves_life() || matches!(cause, Cause::KnownAlive | Cause::ReachableFrom(1.., _))

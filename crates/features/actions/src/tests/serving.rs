@@ -209,6 +209,17 @@ fn restarting_host_gives_its_place_to_a_failed_one() {
 }
 
 #[test]
+fn restarting_host_keeps_a_place_that_its_published_state_has_earned() {
+    let mut rule = balancer();
+    rule.states.push(State::Overloaded.into());
+    let mut pool = Pool::new(rule);
+    pool.set(0, [State::Overloaded, Critical]);
+    assert_eq!(pool.active(20), ["0"]);
+    pool.set(1, [State::Overloaded, Up]);
+    assert_eq!(pool.active(1), ["0"]);
+}
+
+#[test]
 fn restarted_host_frees_its_place_at_once() {
     let mut pool = Pool::new(balancer());
     pool.set(0, [Critical, Critical]);

@@ -12,7 +12,7 @@ use probe_common::index::{ServiceIndex, TargetIndex};
 use crate::{
     ActionRule, Coverage, ReportedState,
     decision::{
-        announcements::{RuleVerdicts, is_derived},
+        announcements::RuleVerdicts,
         observation::Observation,
         selection::{Candidate, Windows},
     },
@@ -27,7 +27,7 @@ pub struct Match {
     since: Moment,
     /// Whether its own window or that of a parent covers it.
     in_maintenance: bool,
-    /// Whether the rule has derived its state from an announced restart.
+    /// Whether it matches only by the state that is derived from an announced restart.
     is_restarting: bool,
     /// See [`ActionRule::has_evidence`].
     pub has_evidence: bool,
@@ -115,12 +115,13 @@ impl RuleView<'_> {
             let verdict = self.verdicts().of_host(index);
             let (state, is_lossy) = (verdict.state(), lossy.binary_search(&index).is_ok());
             let in_maintenance = overview.maintenance.contains_key(&index);
+            let published = overview.verdict(index).state();
             Some(Match {
                 index: SubjectIndex::Target(index),
                 reason: rule.reason(state, is_lossy, in_maintenance)?,
                 since: verdict.since(),
                 in_maintenance: in_maintenance || parents.cover(overview, index),
-                is_restarting: is_derived(verdict),
+                is_restarting: rule.reason(published, is_lossy, in_maintenance).is_none(),
                 has_evidence: rule.has_evidence(self.observation, (index, None), state, self.now),
             })
         })
@@ -134,12 +135,13 @@ impl RuleView<'_> {
             let (verdict, service) = (self.verdicts().of_service(index), fleet.service(index)?);
             let (state, target) = (verdict.state(), service.target);
             let in_maintenance = self.is_service_in_maintenance(service, state, &windows);
+            let published = overview.service_verdict(index).state();
             Some(Match {
                 index: SubjectIndex::Service(index),
                 reason: self.rule.reason(state, false, in_maintenance)?,
                 since: verdict.since(),
                 in_maintenance: in_maintenance || parents.cover(overview, target),
-                is_restarting: is_derived(verdict),
+                is_restarting: self.rule.reason(published, false, in_maintenance).is_none(),
                 has_evidence: self.rule.has_evidence(
                     self.observation,
                     (target, Some(service)),
