@@ -8,7 +8,7 @@ use std::{
 
 use heartprobe_tests::{
     agent::{Agent, HOST, MONITOR, RUN, SESSION, Work, monitor, until_up},
-    behaviour::silent,
+    behaviour::{answer, silent},
     config::{SLACK, after, fleet},
     daemon::{Daemon, State, folder, heartprobe},
     net::Net,
@@ -124,6 +124,31 @@ fn pings_that_an_announced_restart_misses_are_no_loss() {
         let loss = target["loss"].as_f64().unwrap();
         assert_eq!(loss > 0.25, is_loss, "{loss}\n{}", daemon.log());
     }
+}
+
+#[test]
+fn host_that_replies_without_its_agent_shows_its_loss_during_a_restart() {
+    require_root!();
+    let (net, address) = (Net::new(), "198.19.0.1");
+    let config = fleet(&[address])
+        + "    services: [agent]\n    session_timeout: 1s\n    dead_after: 200\n    retries: off\n";
+    let (host, daemon) = Host::watched(&net, address, &config);
+    let agent = Service::of(address, "agent").start(&net.fleet);
+    daemon.until_service(address, "agent", State::Up, RUN);
+    let bye = format!("beat --to {MONITOR} --host {address} --service agent --bye 1h");
+    Process::start(&net.fleet, heartprobe().args(bye.split(' '))).exit(RUN);
+    agent.stop();
+    daemon.until_service(address, "agent", State::Critical, RUN);
+    daemon.holds(address, State::Up, 15);
+
+    host.now(silent());
+    daemon.until("it has missed 20 pings", RUN, |scrape| {
+        scrape.missed(address) >= Some(20)
+    });
+    host.now(answer());
+    daemon.until_state(address, State::Up);
+    let target = daemon.json(&format!("targets/test/{address}"));
+    assert!(target["loss"].as_f64() > Some(0.25), "{target}");
 }
 
 #[test]

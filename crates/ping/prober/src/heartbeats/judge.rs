@@ -125,7 +125,8 @@ impl Heartbeats {
         if after == State::Dead {
             row.close_session();
         }
-        if is_planned && after == State::Critical {
+        // A host that goes on replying without its agent, as by ICMP, has no excuse for a miss.
+        if is_planned && after == State::Critical && answered < last_beat + limits.timeout {
             self.note_restart(target, &context.service_name(service));
         }
         let is_back = before == State::Critical && after == State::Up;
