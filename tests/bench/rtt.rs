@@ -84,7 +84,9 @@ pub fn run(plan: &Plan) {
     let fleet = icmp_table(FLEET, |peer| peer.fleet, window);
     println!("Round-trip times by ICMP: a fleet, each host once a second\n\n{fleet}\n");
     if plan.sizes.contains(&LARGEST_FLEET.hosts) {
-        let largest = icmp_table(LARGEST_FLEET, |_| None, window);
+        // Such a fleet gets raw frames by default, and sockets would fall behind on busy cores.
+        let mut largest = new_table();
+        add_engine(&mut largest, Engine::fastest(), LARGEST_FLEET, window);
         let Load { hosts, interval } = LARGEST_FLEET;
         println!("Round-trip times by ICMP: {hosts} hosts, every {interval:?}\n\n{largest}\n");
     }
@@ -125,11 +127,7 @@ fn new_table() -> Table {
 fn icmp_table(own: Load, load_of: fn(&Peer) -> Option<Load>, window: Duration) -> Table {
     let mut table = new_table();
     for engine in Engine::of_this_machine() {
-        let config = Fleet::config(own.hosts, engine, own.interval, "groups");
-        let config = config.replace("timeout:", "probe: icmp, timeout:");
-        add_row(&mut table, engine.name(), own, |fleet| {
-            Ok(monitor(fleet, &config, own, window))
-        });
+        add_engine(&mut table, engine, own, window);
     }
     for peer in PEERS {
         if let Some(load) = load_of(&peer) {
@@ -140,6 +138,14 @@ fn icmp_table(own: Load, load_of: fn(&Peer) -> Option<Load>, window: Duration) -
         }
     }
     table
+}
+
+fn add_engine(table: &mut Table, engine: Engine, load: Load, window: Duration) {
+    let config = Fleet::config(load.hosts, engine, load.interval, "groups");
+    let config = config.replace("timeout:", "probe: icmp, timeout:");
+    add_row(table, engine.name(), load, |fleet| {
+        Ok(monitor(fleet, &config, load, window))
+    });
 }
 
 /// Measures on idle and on busy cores, each time in a new network.
