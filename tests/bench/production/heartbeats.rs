@@ -13,6 +13,7 @@ use std::{
 use heartprobe_rig::{
     agents::{Agents, AnswerRing, BeatLink},
     metrics,
+    usage::cores,
 };
 use heartprobe_tests::{
     daemon::{Daemon, folder},
@@ -45,6 +46,9 @@ const MONITOR: IpAddr = IpAddr::V4(Ipv4Addr::new(198, 18, 0, 1));
 /// A session, and a second to publish and read the verdict.
 const ZOMBIE_TIME: Duration = USUAL_TIMEOUT.saturating_add(Duration::from_secs(1));
 
+/// With more hosts, the monitor and the simulated agents leave Prometheus and the browser no CPU.
+const MAX_HOSTS_PER_CORE: usize = 350_000;
+
 /// Measures the largest size, and prints the table and the aims.
 pub fn run(plan: &Plan) {
     if !has_peers(plan, "Heartbeats") {
@@ -56,11 +60,19 @@ pub fn run(plan: &Plan) {
         plain.hosts,
         plain.site_size()
     );
+    let is_alone = plan.is_alone || plain.hosts as usize > MAX_HOSTS_PER_CORE * cores();
+    if is_alone && !plan.is_alone {
+        println!(
+            "Too few cores for Prometheus and the browser: to count pages, lower --targets.\n"
+        );
+    }
     progress("a fleet without services", plain.hosts);
     let pings = with_fleet(plain, |net, _| {
         // The agents' link does the same.
         let _ = net.monitor.enter(|| heartprobe_rig::fleet::moderate(WIRE));
-        with_monitor(net, plain, plan, |setup| Footprint::measure(setup, None))
+        with_monitor(net, plain, is_alone, |setup| {
+            Footprint::measure(setup, None)
+        })
     });
     progress("a fleet with services", plain.hosts);
     let inventory = Inventory {
@@ -75,9 +87,9 @@ pub fn run(plan: &Plan) {
             1,
         );
         agents.set_faults(hosts.beat_faults(0));
-        with_monitor(net, inventory, plan, |setup| {
+        with_monitor(net, inventory, is_alone, |setup| {
             let mut aims = measure(setup, hosts, &agents, inventory, &pings);
-            if !plan.is_alone {
+            if !is_alone {
                 aims.push(one("page for the services", setup.pages.len()));
             }
             aims
@@ -97,13 +109,13 @@ fn with_fleet<T: Send>(inventory: Inventory, work: impl FnOnce(&Net, &Hosts) -> 
 fn with_monitor<T>(
     net: &Net,
     inventory: Inventory,
-    plan: &Plan,
+    is_alone: bool,
     work: impl FnOnce(&mut Setup<'_>) -> T,
 ) -> T {
     let (lists, data) = (folder(), folder());
-    let _alertmanager = (!plan.is_alone).then(|| start_alertmanager(net, data.path()));
-    let mut setup = Setup::start(net, inventory, lists.path(), plan.is_alone);
-    let _browser = (!plan.is_alone).then(|| start_browser(net));
+    let _alertmanager = (!is_alone).then(|| start_alertmanager(net, data.path()));
+    let mut setup = Setup::start(net, inventory, lists.path(), is_alone);
+    let _browser = (!is_alone).then(|| start_browser(net));
     setup.wait_until(Instant::now() + 2 * INTERVAL);
     work(&mut setup)
 }
