@@ -129,16 +129,13 @@ impl Heartbeats {
         if is_planned && after == State::Critical && answered < last_beat + limits.timeout {
             self.note_restart(target, &context.service_name(service));
         }
-        let is_back = before == State::Critical && after == State::Up;
-        let mut is_from_peer = false;
-        if let Some(known) = self.get_mut(service) {
-            is_from_peer = std::mem::take(&mut known.is_from_peer);
-            known.forget_restart(is_back, now);
-            observed.sessions.remember(service, &known.memory);
-            known.is_hidden = is_hidden;
-            if is_hidden {
-                known.hidden = now;
-            }
+        let known = self.get_mut(service)?;
+        let is_from_peer = std::mem::take(&mut known.is_from_peer);
+        known.forget_restart(before == State::Critical && after == State::Up, now);
+        observed.sessions.remember(service, &known.memory);
+        known.is_hidden = is_hidden;
+        if is_hidden {
+            known.hidden = now;
         }
         let report = (after != before || is_from_peer).then(|| {
             observed.sessions.set_state(service, after);
