@@ -132,8 +132,8 @@ fn host_that_replies_without_its_agent_shows_its_loss_during_a_restart() {
     let (net, address) = (Net::new(), "198.19.0.1");
     let config = fleet(&[address])
         + "    services: [agent]\n    session_timeout: 1s\n    dead_after: 200\n    retries: off\n";
-    let (host, daemon) = Host::watched(&net, address, &config);
     let agent = Service::of(address, "agent").start(&net.fleet);
+    let (host, daemon) = Host::watched(&net, address, &config);
     daemon.until_service(address, "agent", State::Up, RUN);
     let bye = format!("beat --to {MONITOR} --host {address} --service agent --bye 1h");
     Process::start(&net.fleet, heartprobe().args(bye.split(' '))).exit(RUN);
