@@ -33,7 +33,12 @@ pub struct RuleVerdicts<'a> {
 
 impl<'a> RuleVerdicts<'a> {
     pub fn of_host(self, host: TargetIndex) -> Verdict {
-        self.choose(self.overview.verdict(host), |verdict| {
+        self.derive_host(host, self.overview.verdict(host))
+    }
+
+    /// For a caller that compares both verdicts: the `published` one can change between two reads.
+    pub fn derive_host(self, host: TargetIndex, published: Verdict) -> Verdict {
+        self.choose(published, |verdict| {
             let state = match verdict.state() {
                 State::Up | State::Overloaded => State::Zombie,
                 State::Critical if !is_known_alive(verdict) => State::Dead,
@@ -47,7 +52,11 @@ impl<'a> RuleVerdicts<'a> {
     }
 
     pub fn of_service(self, service: ServiceIndex) -> Verdict {
-        self.choose(self.overview.service_verdict(service), |_| {
+        self.derive_service(service, self.overview.service_verdict(service))
+    }
+
+    pub fn derive_service(self, service: ServiceIndex, published: Verdict) -> Verdict {
+        self.choose(published, |_| {
             Some((State::Dead, self.session_end(service)?))
         })
     }

@@ -112,16 +112,18 @@ impl RuleView<'_> {
         });
         let parents = ParentWindows::of(overview);
         targets.into_iter().filter_map(move |index| {
-            let verdict = self.verdicts().of_host(index);
+            let published = overview.verdict(index);
+            let verdict = self.verdicts().derive_host(index, published);
             let (state, is_lossy) = (verdict.state(), lossy.binary_search(&index).is_ok());
             let in_maintenance = overview.maintenance.contains_key(&index);
-            let published = overview.verdict(index).state();
             Some(Match {
                 index: SubjectIndex::Target(index),
                 reason: rule.reason(state, is_lossy, in_maintenance)?,
                 since: verdict.since(),
                 in_maintenance: in_maintenance || parents.cover(overview, index),
-                is_restarting: rule.reason(published, is_lossy, in_maintenance).is_none(),
+                is_restarting: rule
+                    .reason(published.state(), is_lossy, in_maintenance)
+                    .is_none(),
                 has_evidence: rule.has_evidence(self.observation, (index, None), state, self.now),
             })
         })
@@ -132,16 +134,19 @@ impl RuleView<'_> {
         let windows = overview.own.live.maintenance.current();
         let parents = ParentWindows::of(overview);
         self.coverage.services.iter().filter_map(move |&index| {
-            let (verdict, service) = (self.verdicts().of_service(index), fleet.service(index)?);
+            let (published, service) = (overview.service_verdict(index), fleet.service(index)?);
+            let verdict = self.verdicts().derive_service(index, published);
             let (state, target) = (verdict.state(), service.target);
             let in_maintenance = self.is_service_in_maintenance(service, state, &windows);
-            let published = overview.service_verdict(index).state();
             Some(Match {
                 index: SubjectIndex::Service(index),
                 reason: self.rule.reason(state, false, in_maintenance)?,
                 since: verdict.since(),
                 in_maintenance: in_maintenance || parents.cover(overview, target),
-                is_restarting: self.rule.reason(published, false, in_maintenance).is_none(),
+                is_restarting: self
+                    .rule
+                    .reason(published.state(), false, in_maintenance)
+                    .is_none(),
                 has_evidence: self.rule.has_evidence(
                     self.observation,
                     (target, Some(service)),
