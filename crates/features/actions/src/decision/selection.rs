@@ -73,7 +73,7 @@ pub struct Candidate {
 
 /// The subjects that maintenance or an announced restart concerns.
 #[derive(Clone, Debug, Default)]
-pub struct Windows {
+pub struct Downtime {
     /// The covered subjects that are down in a window, whether they are candidates or not.
     pub down: HashSet<Subject>,
     /// The candidates in a window, if the rule acts on `maintenance`.
@@ -111,7 +111,7 @@ pub struct Selection {
     absent: HashMap<Subject, Arc<str>>,
     /// The subjects that the limit has released, for as long as they remain candidates.
     displaced: BTreeSet<Subject>,
-    windows: Windows,
+    downtime: Downtime,
     /// The active subjects that have matched during a window or an announced restart. Their return
     /// is not the end of an outage, so they free their places at once.
     planned: HashSet<Subject>,
@@ -149,9 +149,8 @@ impl Selection {
         self.absent = absent;
     }
 
-    /// Sets the subjects that maintenance concerns.
-    pub(crate) fn set_windows(&mut self, windows: Windows) {
-        self.windows = windows;
+    pub(crate) fn set_downtime(&mut self, downtime: Downtime) {
+        self.downtime = downtime;
     }
 
     /// Lets only a lower `at_most` release a subject that is down. A command would otherwise start
@@ -258,8 +257,8 @@ impl Selection {
         let mut matching = self.matching_for(wait, groups, candidates, now);
         sort_by_rank(&mut matching, |(is_new, _, subject)| {
             // A failed host needs its place more than a healthy one in a window does.
-            let is_planned = self.windows.matching.contains(subject);
-            let is_restarting = self.windows.restarting.contains(subject);
+            let is_planned = self.downtime.matching.contains(subject);
+            let is_restarting = self.downtime.restarting.contains(subject);
             [up.contains(subject), is_restarting, *is_new, is_planned]
                 .into_iter()
                 .fold(0, |rank, comes_later| 2 * rank + i128::from(comes_later))
@@ -291,10 +290,10 @@ impl Selection {
             let covered = groups.get(group).copied().unwrap_or_default();
             // While discovery is incomplete, the limit is too low, and must not put a subject back into service.
             let stays = !is_new
-                && !self.windows.restarting.contains(&subject)
+                && !self.downtime.restarting.contains(&subject)
                 && (covered.is_incomplete || keeps_down && !up.contains(&subject));
             let exempt = exempt.get(group).copied().unwrap_or(0);
-            let counts = exempt == 0 || !self.windows.down.contains(&subject);
+            let counts = exempt == 0 || !self.downtime.down.contains(&subject);
             if counts && !stays && *taken + others >= limits.limit(covered.members - exempt) {
                 if !up.contains(&subject) {
                     *decision.over_at_most.entry(group.clone()).or_default() += 1;
@@ -320,8 +319,8 @@ impl Selection {
         (self.displaced).retain(|own| self.matching.contains_key(own) && !active.contains(own));
         let planned = [
             &self.planned,
-            &self.windows.matching,
-            &self.windows.restarting,
+            &self.downtime.matching,
+            &self.downtime.restarting,
         ];
         let is_planned = |own: &&Subject| planned.iter().any(|set| set.contains(*own));
         self.planned = active.iter().filter(is_planned).cloned().collect();
@@ -338,7 +337,7 @@ impl Selection {
         groups: &HashMap<Arc<str>, GroupCoverage>,
     ) -> HashMap<Arc<str>, usize> {
         let mut exempt = HashMap::new();
-        for subject in &self.windows.down {
+        for subject in &self.downtime.down {
             *exempt.entry(subject.target().group.clone()).or_default() += 1;
         }
         exempt.retain(|group, count| groups.get(group).is_some_and(|own| *count < own.members));

@@ -305,9 +305,9 @@ proptest! {
 fn restarting_hosts_exceed_no_limit_while_discovery_is_incomplete() {
     let (mut selection, mut groups) = (Selection::default(), members(10));
     groups.get_mut("web").unwrap().is_incomplete = true;
-    selection.set_windows(Windows {
+    selection.set_downtime(Downtime {
         restarting: (0..3).map(|number| host("web", number)).collect(),
-        ..Windows::default()
+        ..Downtime::default()
     });
     for (down, expected) in [(0..3, [0, 1, 2]), (0..5, [0, 3, 4])] {
         let limits = ActionLimits::default();

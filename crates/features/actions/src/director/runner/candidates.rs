@@ -14,7 +14,7 @@ use crate::{
     decision::{
         announcements::RuleVerdicts,
         observation::Observation,
-        selection::{Candidate, Windows},
+        selection::{Candidate, Downtime},
     },
 };
 
@@ -206,7 +206,7 @@ impl RuleView<'_> {
     }
 
     /// Names the subjects that maintenance or an announced restart concerns.
-    pub fn windows(&self, down: &[SubjectIndex], matches: &[Match]) -> Windows {
+    pub fn downtime(&self, down: &[SubjectIndex], matches: &[Match]) -> Downtime {
         let subject = |index: &SubjectIndex| index.subject(&self.overview.fleet);
         let acts_on_windows = self.rule.states.contains(&ReportedState::Maintenance);
         let matching = matches
@@ -215,7 +215,7 @@ impl RuleView<'_> {
         let restarting = matches
             .iter()
             .filter(|own| own.is_restarting && !own.in_maintenance);
-        Windows {
+        Downtime {
             down: down.iter().filter_map(subject).collect(),
             matching: matching.filter_map(|own| subject(&own.index)).collect(),
             restarting: restarting.filter_map(|own| subject(&own.index)).collect(),

@@ -136,8 +136,8 @@ impl VerdictWatch {
             return None;
         }
         let (inputs, mut candidates) = Inputs::read(&view, wait, &self.selection);
-        let windows = view.windows(&inputs.down_in_maintenance, &inputs.matches);
-        self.selection.set_windows(windows);
+        let downtime = view.downtime(&inputs.down_in_maintenance, &inputs.matches);
+        self.selection.set_downtime(downtime);
         self.inputs = Some(inputs);
         if matches!(rule.action, Action::Command(_)) {
             let held = self.absences.hold(
