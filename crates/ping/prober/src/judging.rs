@@ -207,7 +207,7 @@ impl Prober {
     fn record_answer(&mut self, row: &Row, flight: PingInFlight, before: PingState, now: Moment) {
         let (target, observed) = (flight.target, &self.context.observed);
         let class = self.context.class(row);
-        let was_alive = self.was_alive(target, before, class);
+        let has_loss = before.missed > 0 && self.was_alive(target, before, class);
         self.heartbeats
             .note_answer(target, flight.at, self.ports.needs_sockets(target));
         self.fitness.answer(flight.at);
@@ -221,7 +221,7 @@ impl Prober {
         observed.paths.record_answer(target, path.into());
         observed.target_states.see_boot(target, row.boot());
         let missed = (self.follow_ups.confirmations).end_misses(target, before.missed);
-        let lost = if was_alive { missed } else { 0 };
+        let lost = if has_loss { missed } else { 0 };
         observed
             .target_states
             .record_loss(target, lost, flight.is_scheduled, class.loss);
