@@ -87,8 +87,8 @@ impl Unwatched {
 }
 
 /// Returns when a fault began that becomes due at `time`, ms since the Unix epoch.
-const fn began(time: u64) -> u64 {
-    time.saturating_sub(UNWATCHED_AFTER.as_millis() as u64)
+const fn began(time: u64, allowance: Duration) -> u64 {
+    time.saturating_sub(allowance.as_millis() as u64)
 }
 
 fn lost_quorum(cluster: &ClusterView, time: u64) -> Finding {
@@ -100,7 +100,8 @@ fn lost_quorum(cluster: &ClusterView, time: u64) -> Finding {
         report.monitor,
         unheard.join(", ")
     );
-    Finding::unwatched(Finding::QUORUM, Severity::Critical, summary, began(time))
+    let since = began(time, UNWATCHED_AFTER);
+    Finding::unwatched(Finding::QUORUM, Severity::Critical, summary, since)
 }
 
 /// Keeps the incidents of the last run open until this run has had time to find their causes again.

@@ -14,7 +14,7 @@ use heartprobe_os::supervisor;
 use heartprobe_time::Moment;
 use probe_common::siphash::identity;
 
-use super::tickets;
+use super::{began, tickets};
 
 /// How long an emptied list is reported. It may have been emptied on purpose, and for good.
 const EMPTIED_TIME: Duration = Duration::from_hours(1);
@@ -57,7 +57,7 @@ pub fn findings(live: &Live, metrics: &MonitorMetrics, now: Moment, time: u64) -
     let findings = by_id.into_iter().filter_map(|(id, mut faults)| {
         faults.sort_by_key(|fault| (!fault.is_due, &fault.text));
         let summary = first_of(faults.iter().map(|fault| fault.text.clone()))?;
-        let since = time.saturating_sub(faults[0].allowance().as_millis() as u64);
+        let since = began(time, faults[0].allowance());
         Some(Finding {
             is_explained: !faults[0].is_due,
             ..Finding::unwatched(&id, Severity::Warning, summary, since)

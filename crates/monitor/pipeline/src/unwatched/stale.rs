@@ -74,7 +74,12 @@ impl StaleAddresses {
                 Finding {
                     labels: label_texts(fleet.all_labels_of(target).chain(&group)),
                     is_explained: true,
-                    ..Finding::unwatched(id, Severity::Info, name, super::began(time))
+                    ..Finding::unwatched(
+                        id,
+                        Severity::Info,
+                        name,
+                        super::began(time, UNWATCHED_AFTER),
+                    )
                 }
             });
             finding.targets.push(host);
