@@ -30,7 +30,7 @@ use super::{
 
 /// The pause between two searches is so many times as long as the last one took, within these limits.
 const PAUSE: u32 = 200;
-const SHORTEST_PAUSE: Duration = Duration::from_millis(900);
+const MIN_PAUSE: Duration = Duration::from_millis(900);
 const MAX_PAUSE: Duration = Duration::from_secs(5);
 
 /// How long a lossy scope of the last run has to show its loss again.
@@ -185,7 +185,7 @@ impl GrayFailures {
         let before = std::mem::take(&mut self.conditions);
         self.search(live, overview, settings, time);
         self.note_changes(before);
-        self.next_search = Some(began + (began.elapsed() * PAUSE).clamp(SHORTEST_PAUSE, MAX_PAUSE));
+        self.next_search = Some(began + (began.elapsed() * PAUSE).clamp(MIN_PAUSE, MAX_PAUSE));
     }
 
     /// Returns the hosts whose condition has changed since the last call.
