@@ -63,6 +63,8 @@ impl<'net> Browser<'net> {
             "--no-sandbox",
             "--disable-dev-shm-usage",
             "--hide-scrollbars",
+            // Chromium exits when this pipe closes, even if its driver is killed.
+            "--remote-debugging-pipe",
             "--window-size=1280,800",
         ];
         let options = json!({ "args": arguments });
@@ -248,7 +250,7 @@ impl<'net> Browser<'net> {
 
 impl Drop for Browser<'_> {
     fn drop(&mut self) {
-        // Otherwise the browser would outlive its driver.
+        // The browser must have ended before its folder is removed.
         let _ = self.ask("DELETE", &self.session, &json!({}));
     }
 }
