@@ -93,6 +93,7 @@ pub struct LossFinder {
     hosts: Vec<TargetIndex>,
     /// The hosts with fewer than [`RECENT`] pings since their window, sorted.
     returning: Vec<TargetIndex>,
+    site_label: Option<String>,
     trends: Trends,
 }
 
@@ -106,6 +107,11 @@ impl LossFinder {
     pub fn set_returning(&mut self, hosts: Vec<TargetIndex>) {
         self.returning = hosts;
         self.returning.sort_unstable();
+    }
+
+    /// Sets the labels of the zones, from coarse to fine. The first one names the sites.
+    pub fn set_topology(&mut self, topology: &[String]) {
+        self.site_label = topology.first().cloned();
     }
 
     /// Continues with scopes that were lossy in the last run.
@@ -185,7 +191,8 @@ impl LossFinder {
                 let is_known = known.contains(scope(best));
                 let has_rest = is_known && self.drop_returning(&mut hosts);
                 pairs::narrow(domains, &mut hosts, &losing, threshold / 2.0);
-                let mut parts = parts::lossiest(domains, &hosts, &losing, is_known);
+                let site_label = self.site_label.as_deref();
+                let mut parts = parts::lossiest(domains, &hosts, &losing, site_label, is_known);
                 if parts.is_empty() {
                     parts.insert(best, hosts);
                     if has_rest {

@@ -8,10 +8,12 @@ use probe_common::index::TargetIndex;
 use super::{MIN_HOSTS, RECENT};
 use crate::{Domains, IncidentScope, domains::Domain, search::likelihood};
 
-/// The log-likelihood ratio from which parts do not differ by chance. A known scope needs more,
-/// because it is tested in every search.
-const MIN_CONTRAST: f64 = 4.0;
-const MIN_CONTRAST_IF_KNOWN: f64 = 12.0;
+/// The log-likelihood ratio from which parts do not differ by chance.
+const MIN_CONTRAST: f64 = 12.0;
+
+/// Sites have their own links and fail separately, so less suffices for them. That holds only in a
+/// new scope, because a known one is tested in every search.
+const MIN_CONTRAST_OF_SITES: f64 = 4.0;
 
 /// The lossy parts lose at least this many times as much as the rest.
 const MIN_FACTOR: f64 = 3.0;
@@ -70,6 +72,7 @@ pub fn lossiest(
     domains: &Domains,
     hosts: &[TargetIndex],
     pings: &BTreeMap<TargetIndex, u64>,
+    site_label: Option<&str>,
     is_known: bool,
 ) -> BTreeMap<Domain, Vec<TargetIndex>> {
     let (mut whole, mut sums) = (Sum::default(), BTreeMap::<_, Sum>::new());
@@ -97,17 +100,15 @@ pub fn lossiest(
             families.entry(family).or_default().push((domain, sum));
         }
     }
-    let needed = if is_known {
-        MIN_CONTRAST_IF_KNOWN
-    } else {
-        MIN_CONTRAST
-    };
-    let cuts = families
-        .into_values()
-        .filter_map(|parts| best_cut(parts, whole));
-    let best = cuts
-        .filter(|cut| cut.0 > needed)
-        .max_by(|one, other| one.0.total_cmp(&other.0));
+    let cuts = families.into_iter().filter_map(|(family, parts)| {
+        let needed = if !is_known && site_label.is_some_and(|label| family == [label]) {
+            MIN_CONTRAST_OF_SITES
+        } else {
+            MIN_CONTRAST
+        };
+        best_cut(parts, whole).filter(|cut| cut.0 > needed)
+    });
+    let best = cuts.max_by(|one, other| one.0.total_cmp(&other.0));
     let mut parts = BTreeMap::<_, Vec<_>>::new();
     if let Some((_, lossy)) = best {
         for &host in hosts {

@@ -98,12 +98,14 @@ impl Run {
             zone: TimeZone::UTC,
             url: String::new(),
         };
+        let mut finder = LossFinder::default();
+        finder.set_topology(&["site", "row", "rack"].map(str::to_owned));
         Self {
             fleet: LossyFleet {
                 domains: Domains::new(&fleet.into(), |_| None).into(),
                 histories: vec![LossHistory::default(); HOSTS as usize],
                 dead: Vec::new(),
-                finder: LossFinder::default(),
+                finder,
                 scopes: Vec::new(),
                 found: Vec::new(),
                 random: SmallRng::seed_from_u64(seed),
@@ -235,6 +237,14 @@ fn time_to_a_loss_incident() {
             times[100], times[199]
         );
         assert!(times[199] <= within);
+    }
+}
+
+#[test]
+fn racks_that_lose_more_by_chance_warn_as_their_row() {
+    for seed in [28, 34] {
+        let scopes = Run::new(seed).pass(130, &[(EIGHTY, 0.05)]).scopes();
+        assert_eq!(scopes, [("row=0".into(), Severity::Warning)], "seed {seed}");
     }
 }
 

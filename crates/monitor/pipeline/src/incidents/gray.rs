@@ -285,6 +285,7 @@ impl GrayFailures {
             let index = Arc::downgrade(&domains);
             if !self.zones_of.0.ptr_eq(&index) || self.zones_of.1 != settings.topology {
                 self.zones = loss::with_zones(&domains, &settings.topology);
+                self.finder.set_topology(&settings.topology);
                 self.zones_of = (index, settings.topology.clone());
             }
             let domains = self.zones.as_ref().unwrap_or(&domains);

@@ -198,6 +198,21 @@ fn four_lossy_sites_of_many_keep_their_labels() {
 }
 
 #[test]
+fn three_lossy_sites_of_four_have_their_own_pages() {
+    let day = |seed| Day::new(seed, 4, 20, 200).with(0..3, 0..200, Link::Lossy(30));
+    check(4, day, |opened| {
+        scopes(opened) == ["site=0", "site=1", "site=2"]
+    });
+}
+
+/// On this day the contrast is below 6, which would not separate racks.
+#[test]
+fn weak_evidence_keeps_a_healthy_site_out_of_light_loss() {
+    let day = Day::new(8, 4, 20, 200).with(0..3, 0..200, Link::Lossy(6));
+    assert_eq!(scopes(&play(&day).unwrap()), ["site=0", "site=1", "site=2"]);
+}
+
+#[test]
 fn sites_that_turn_lossy_later_page_again() {
     for (sites, lossy) in [(15, 4), (60, 20)] {
         let day = |seed| {
