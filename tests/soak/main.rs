@@ -41,7 +41,7 @@ use crate::{
 const USAGE: &str = "usage: heartprobe-soak MINUTES SEED HOSTS; run: cargo xtask soak";
 
 /// Pings a second that a build without optimisation sends on a slow machine.
-const MOST_PINGS: usize = 10_000;
+const MAX_PINGS: usize = 10_000;
 
 /// A folder that every Linux has (hier(7)), for a small disk.
 const DISK: &str = "/mnt";
@@ -97,7 +97,7 @@ fn mount(size: &str, folder: &str) {
 
 fn soak(time: Duration, seed: u64, targets: Targets) -> Report {
     let rules = Rules {
-        interval: Duration::from_secs(targets.listed().div_ceil(MOST_PINGS) as u64),
+        interval: Duration::from_secs(targets.listed().div_ceil(MAX_PINGS) as u64),
         timeout: Duration::from_millis(500),
         grace: Duration::from_millis(1_500),
     };

@@ -30,12 +30,12 @@ use probe_common::{maps::ProbeKind, siphash::Key, stamp::STAMP_PORT, wire::REFLE
 use self::{
     connector::Connector,
     host::PingedHost,
-    pinger::{MOST_IN_FLIGHT, PingPace, PingStopper, Pinger},
+    pinger::{MAX_IN_FLIGHT, PingPace, PingStopper, Pinger},
 };
 use super::probe_flags::ProbeFlags;
 
 /// Faster pings would be a load test.
-const SHORTEST_INTERVAL: Duration = Duration::from_millis(1);
+const MIN_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Ping hosts once and print their answers
 ///
@@ -103,7 +103,7 @@ pub struct PingArgs {
 
 fn interval(text: &str) -> Result<Duration, String> {
     match parse_duration(text)? {
-        short if short < SHORTEST_INTERVAL => Err("must be at least 1ms".into()),
+        short if short < MIN_INTERVAL => Err("must be at least 1ms".into()),
         interval => Ok(interval),
     }
 }
@@ -155,8 +155,8 @@ impl PingArgs {
             "--timeout must be at most 4s, or 1m with --tcp and --http"
         );
         anyhow::ensure!(
-            self.timeout <= self.interval.saturating_mul(MOST_IN_FLIGHT),
-            "no more than {MOST_IN_FLIGHT} pings to a host can be in flight: make --interval longer or --timeout shorter"
+            self.timeout <= self.interval.saturating_mul(MAX_IN_FLIGHT),
+            "no more than {MAX_IN_FLIGHT} pings to a host can be in flight: make --interval longer or --timeout shorter"
         );
         let http = self
             .http_config

@@ -10,7 +10,7 @@ use tokio_rustls::rustls::{
 };
 
 /// The largest PEM file. A bundle of all public authorities has about 200 KiB.
-const MOST_BYTES: u64 = 16 << 20;
+const MAX_BYTES: u64 = 16 << 20;
 
 /// Returns the algorithms that connections use.
 #[expect(
@@ -27,7 +27,7 @@ pub fn cryptography() -> Arc<CryptoProvider> {
 /// If it cannot be read, or has none.
 pub fn read_certificates(file: &Path) -> anyhow::Result<Vec<CertificateDer<'static>>> {
     let read = || -> anyhow::Result<_> {
-        let pem = text::read(file, MOST_BYTES)?;
+        let pem = text::read(file, MAX_BYTES)?;
         let certificates: Vec<_> =
             CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<_, _>>()?;
         anyhow::ensure!(
@@ -49,7 +49,7 @@ pub fn read_identity(
 ) -> anyhow::Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>)> {
     let chain = read_certificates(certificate)?;
     let read = || -> anyhow::Result<_> {
-        let pem = text::read(key, MOST_BYTES)?;
+        let pem = text::read(key, MAX_BYTES)?;
         Ok(PrivateKeyDer::from_pem_slice(pem.as_bytes())?)
     };
     let secret = read().with_context(|| format!("no private key in {}", key.display()))?;
@@ -77,7 +77,7 @@ mod tests {
 
         for file in [&key, &certificate] {
             let large = fs::File::create(file).unwrap();
-            large.set_len(MOST_BYTES + 1).unwrap();
+            large.set_len(MAX_BYTES + 1).unwrap();
             let error = format!("{:#}", read_identity(&certificate, &key).unwrap_err());
             let expected = format!("{}: it is larger than 16 MiB", file.display());
             assert!(error.ends_with(&expected), "{error}");

@@ -21,7 +21,7 @@ use super::{Credentials, HttpError, Proxy, TlsOptions};
 const USER_AGENT: &str = concat!("heartprobe/", env!("CARGO_PKG_VERSION"));
 
 /// As many as Prometheus follows.
-const MOST_REDIRECTS: usize = 10;
+const MAX_REDIRECTS: usize = 10;
 
 /// The server that a [simulated](simulation) machine sends all requests to.
 #[derive(Clone)]
@@ -124,7 +124,7 @@ impl HttpClient {
             head.headers
                 .insert(AUTHORIZATION, credentials.header().await?);
         }
-        for _ in 0..=MOST_REDIRECTS {
+        for _ in 0..=MAX_REDIRECTS {
             let proxy = self.options.proxy.for_url(&url)?;
             let (proxy, proxy_name) = proxy.map(|proxy| (proxy.settings, proxy.name)).unzip();
             let failed = |error| HttpError::of(&url, proxy_name.as_deref(), error);
@@ -152,7 +152,7 @@ impl HttpClient {
             }
             url = next;
         }
-        Err(HttpError::Redirects(MOST_REDIRECTS))
+        Err(HttpError::Redirects(MAX_REDIRECTS))
     }
 
     /// Returns a request without its body, and the client for it. That is cheap, and no connection outlives its runtime.

@@ -23,7 +23,7 @@ const COMMON_NAME: &[u8] = &[0x55, 4, 3];
 const ORGANISATION: &[u8] = &[0x55, 4, 10];
 
 /// The modulus of the shortest RSA key that rustls verifies, bytes.
-const SHORTEST_MODULUS: usize = 256;
+const MIN_MODULUS: usize = 256;
 
 /// Returns the start of a certificate's validity, s since the Unix epoch.
 pub fn not_before(der: &[u8]) -> Option<u64> {
@@ -101,7 +101,7 @@ fn attribute(name: &[u8], identifier: &[u8]) -> Option<String> {
 /// Returns whether a certificate has version 1, or an RSA key of less than 2,048 bits. rustls verifies neither.
 pub fn is_outdated(der: &[u8]) -> bool {
     let is_version_1 = fields(der).next().is_some_and(|(tag, _)| tag != VERSION);
-    is_version_1 || rsa_modulus(der).is_some_and(|modulus| modulus.len() < SHORTEST_MODULUS)
+    is_version_1 || rsa_modulus(der).is_some_and(|modulus| modulus.len() < MIN_MODULUS)
 }
 
 fn rsa_modulus(der: &[u8]) -> Option<&[u8]> {

@@ -7,7 +7,7 @@ use heartprobe_os::files;
 use super::problem::{Errors, Path, Place, Problems};
 
 /// The maximum size of a file. It allows one line for each of the maximum number of targets.
-const MOST_BYTES: u64 = 128 << 20;
+const MAX_BYTES: u64 = 128 << 20;
 
 /// Reads a file with `parse`, which gets its text and its folder. If there is no such file, the error ends with `advice`.
 ///
@@ -20,7 +20,7 @@ pub fn load_file<T>(
     parse: impl FnOnce(&[u8], &path::Path, &mut Problems) -> Option<T>,
 ) -> Result<T, Errors> {
     let mut problems = Problems::new(path);
-    let parsed = match files::read(path, MOST_BYTES) {
+    let parsed = match files::read(path, MAX_BYTES) {
         Ok(text) => {
             let folder = path.parent().unwrap_or(path::Path::new(""));
             parse(&text, folder, &mut problems)

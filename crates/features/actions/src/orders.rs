@@ -42,7 +42,7 @@ const MAX_ATTEMPTS: u32 = 100;
 const MAX_HURRIED_ATTEMPTS: u32 = 5;
 
 /// A rule keeps orders for so many targets at a time, which bounds memory and disk.
-const MOST_TARGETS: usize = 10_000;
+const MAX_TARGETS: usize = 10_000;
 
 /// For how long an end is repeated, where that is needed. Prometheus does the same.
 const END_REPEATED: Duration = Duration::from_mins(15);
@@ -152,7 +152,7 @@ impl Orders {
     /// Adds an order at `now`. Returns how many were dropped for it.
     pub fn add(&mut self, event: ActionEvent, now: Moment) -> usize {
         let subject = event.subject();
-        if self.all.len() >= MOST_TARGETS && !self.all.contains_key(&subject) {
+        if self.all.len() >= MAX_TARGETS && !self.all.contains_key(&subject) {
             return 1;
         }
         self.has_new_start |= event.action == ActionPhase::Start;

@@ -22,12 +22,12 @@ const RENEWAL_INTERVALS: u32 = 12;
 const MIXED_INTERVALS: u32 = 240;
 
 /// The limits of an interval in these times, and of the whole time. Certificates are collected once a second.
-const SHORTEST_INTERVAL: Duration = Duration::from_secs(1);
+const MIN_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_RENEWAL: Duration = Duration::from_hours(1);
 
 /// A new certificate waits one interval for its other targets, because the labels of an incident are fixed when it opens. It waits
 /// at most the first of these times, and then the second one for the other monitors.
-const LONGEST_WAIT: Duration = Duration::from_secs(30);
+const MAX_WAIT: Duration = Duration::from_secs(30);
 const CLUSTER_WAIT: Duration = Duration::from_secs(3);
 
 /// Returns the key under which one chain of a target is watched, like a target of its own. Version
@@ -121,7 +121,7 @@ impl Entry {
                 } else {
                     RENEWAL_INTERVALS
                 };
-                let wait = (interval.max(SHORTEST_INTERVAL) * intervals).min(MAX_RENEWAL);
+                let wait = (interval.max(MIN_INTERVAL) * intervals).min(MAX_RENEWAL);
                 now < *self.replaced.get_or_insert(now) + wait
             }
         }
@@ -180,7 +180,7 @@ impl Inventory {
             if entry.is_some_and(|entry| entry.keeps(shown.as_deref(), interval, now)) {
                 continue;
             }
-            let settled = now + interval.min(LONGEST_WAIT) + CLUSTER_WAIT;
+            let settled = now + interval.min(MAX_WAIT) + CLUSTER_WAIT;
             match shown {
                 Some(shown) => self
                     .targets

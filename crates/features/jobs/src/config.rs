@@ -46,7 +46,7 @@ const TIMES: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_
 const GRACE: Duration = Duration::from_hours(1);
 
 /// The minimum length of a secret or a token: 128 bits in Base64.
-const SHORTEST_SECRET: usize = 22;
+const MIN_SECRET: usize = 22;
 
 /// The jobs of a configuration.
 #[derive(Debug, Default)]
@@ -270,9 +270,9 @@ fn read_hosts(keys: &JobKeys<'_>) -> Option<LabelMatchers> {
 
 fn read_secret(field: &Field<'_>) -> Option<String> {
     let secret = field.secret()?.trim().to_owned();
-    if secret.len() < SHORTEST_SECRET {
+    if secret.len() < MIN_SECRET {
         field.report(format!(
-            "the secret has fewer than {SHORTEST_SECRET} characters; create one with: heartprobe keygen --out FILE"
+            "the secret has fewer than {MIN_SECRET} characters; create one with: heartprobe keygen --out FILE"
         ));
     }
     Some(secret)

@@ -57,9 +57,9 @@ pub enum RelabelAction {
     LabelKeep,
 }
 
-/// Rules may grow a target's labels by `MAX_GROWTH` times, or to `MOST_BYTES` if that is more.
+/// Rules may grow a target's labels by `MAX_GROWTH` times, or to `MAX_BYTES` if that is more.
 const MAX_GROWTH: usize = 10;
-const MOST_BYTES: usize = 64 << 10;
+const MAX_BYTES: usize = 64 << 10;
 
 /// A rule makes the labels of a target too large. A few dozen rules that each double a value would use up any memory.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -77,7 +77,7 @@ pub struct LabelsTooLarge {
 /// If its labels become too large.
 pub fn try_relabel(rules: &[RelabelRule], labels: &mut Labels) -> Result<bool, LabelsTooLarge> {
     let mut bytes = size(labels);
-    let most_bytes = MOST_BYTES.max(MAX_GROWTH * bytes);
+    let most_bytes = MAX_BYTES.max(MAX_GROWTH * bytes);
     for (index, rule) in rules.iter().enumerate() {
         let too_large = LabelsTooLarge {
             rule: index,

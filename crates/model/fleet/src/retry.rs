@@ -26,7 +26,7 @@ const WORST_LOSS: f64 = 0.85;
 const MARGIN: f64 = 0.15;
 
 /// With the confirming pings and a scheduled one, these fit into the [window](probe_common::row::WINDOW) of a row.
-const MOST_IN_FLIGHT: u64 = 24;
+const MAX_IN_FLIGHT: u64 = 24;
 
 /// A prober's retries per second are limited to this fraction of its scheduled pings, or to `BUDGET_FLOOR` if that is more.
 const BUDGET_FRACTION: f64 = 0.5;
@@ -67,7 +67,7 @@ impl Class {
         let needed = (DOUBT.ln() / measured.clamp(ASSUMED_LOSS, WORST_LOSS).ln()).ceil() as u32;
         let wanted = needed.saturating_sub(self.policy.dead_after);
         let window = self.retry_window();
-        let fit = window.saturating_mul(MOST_IN_FLIGHT) / (self.timeout.as_nanos() as u64).max(1);
+        let fit = window.saturating_mul(MAX_IN_FLIGHT) / (self.timeout.as_nanos() as u64).max(1);
         let count = u64::from(wanted).min(fit);
         match window.checked_div(count) {
             Some(spacing) if self.retries => RetryPlan {
@@ -80,7 +80,7 @@ impl Class {
 
     /// Returns the shortest time between two retries, ns.
     pub fn min_retry_spacing(&self) -> u64 {
-        nanos(self.timeout) / MOST_IN_FLIGHT
+        nanos(self.timeout) / MAX_IN_FLIGHT
     }
 
     /// Returns for how long at their end retries are urgent, ns. They are urgent once the last ping
@@ -231,7 +231,7 @@ mod tests {
         };
         let plan = class.retry_plan(0.8);
         assert_eq!(plan.count, 20);
-        assert!(plan.spacing * MOST_IN_FLIGHT >= 1_000_000_000);
+        assert!(plan.spacing * MAX_IN_FLIGHT >= 1_000_000_000);
     }
 
     #[test]

@@ -10,9 +10,9 @@ pub const WINDOW: u32 = 60;
 
 const LOSSY: u64 = 1 << 63;
 
-/// Each lost ping extends a session by `BEATS_EACH` heartbeats, up to `MOST_BEATS` in total.
+/// Each lost ping extends a session by `BEATS_EACH` heartbeats, up to `MAX_BEATS` in total.
 const BEATS_EACH: u32 = 2;
-const MOST_BEATS: u32 = 10;
+const MAX_BEATS: u32 = 10;
 
 /// When a target is lossy, in percent of the [`WINDOW`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -97,7 +97,7 @@ impl LossHistory {
 
     /// Returns how much to extend the session of a service whose heartbeats, `interval` apart, cross the same lossy path.
     pub fn session_extension(self, interval: Duration) -> Duration {
-        interval * (self.pings().count_ones() * BEATS_EACH).min(MOST_BEATS)
+        interval * (self.pings().count_ones() * BEATS_EACH).min(MAX_BEATS)
     }
 
     #[inline]

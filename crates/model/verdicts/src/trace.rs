@@ -20,7 +20,7 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 const SILENT: usize = 3;
 
 /// The longest path that is followed.
-const MOST_HOPS: usize = 32;
+const MAX_HOPS: usize = 32;
 
 /// The routers on the way to a host, in their order; `None`: one that does not answer.
 pub type Routers = Vec<Option<IpAddr>>;
@@ -86,7 +86,7 @@ impl Sweep {
             HopReply::Expired(router) => {
                 if is_passed(router) {
                     self.end = Some(SweepEnd::Loop);
-                } else if self.routers.len() + 1 == MOST_HOPS {
+                } else if self.routers.len() + 1 == MAX_HOPS {
                     self.end = Some(SweepEnd::Silence);
                 }
                 self.routers.push(Some(router));
@@ -120,7 +120,7 @@ impl Sweep {
         self.asked = None;
         self.routers.push(None);
         let silent = self.routers.iter().rev().take_while(|hop| hop.is_none());
-        if silent.count() == SILENT || self.routers.len() == MOST_HOPS {
+        if silent.count() == SILENT || self.routers.len() == MAX_HOPS {
             self.drop_silent();
             self.end = Some(SweepEnd::Silence);
         }
@@ -271,7 +271,7 @@ mod tests {
                 return (routers.clone(), end, now);
             }
             let ttl = sweep.next_ttl(Moment(now)).map(usize::from);
-            assert!(ttl.is_none_or(|ttl| ttl <= MOST_HOPS));
+            assert!(ttl.is_none_or(|ttl| ttl <= MAX_HOPS));
             let reply = ttl.and_then(|ttl| reply(ttl, now));
             now += ROUND_TRIP;
             if let Some(reply) = reply {
@@ -299,7 +299,7 @@ mod tests {
         let (routers, ..) = sweep(|_, _| Some(HopReply::Arrived));
         assert_eq!(routers, []);
         let (routers, ..) = sweep(|ttl, _| expired(ttl));
-        assert_eq!(routers.len(), MOST_HOPS);
+        assert_eq!(routers.len(), MAX_HOPS);
     }
 
     #[test]
@@ -378,7 +378,7 @@ mod tests {
                     _ => HopReply::Expired(router(hop)),
                 })
             });
-            prop_assert!(routers.len() <= MOST_HOPS);
+            prop_assert!(routers.len() <= MAX_HOPS);
             prop_assert!(routers.last() != Some(&None));
             prop_assert!(routers.is_empty() || PathEnd::new(&routers, end, None).is_some());
         }

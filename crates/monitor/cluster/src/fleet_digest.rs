@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, fmt::Write as _, sync::Arc};
 use heartprobe_fleet::{GroupDigest, shares};
 
 /// The most that a digest takes in a message, bytes.
-const MOST_BYTES: usize = 60_000;
+const MAX_BYTES: usize = 60_000;
 /// The longest name of a group in a digest, bytes.
 const MAX_NAME: usize = u8::MAX as usize;
 /// How many groups a description names.
@@ -27,7 +27,7 @@ impl FleetDigest {
         let mut bytes = size("");
         let fits = |(name, _): &(&Arc<str>, _)| {
             bytes += size(name);
-            bytes <= MOST_BYTES
+            bytes <= MAX_BYTES
         };
         let fitting = digest.0.iter().take_while(fits).count();
         if let Some(first) = digest.0.keys().nth(fitting).cloned() {

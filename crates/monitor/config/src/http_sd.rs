@@ -15,7 +15,7 @@ use hyper::{
 };
 use tokio::time::timeout;
 
-use super::listing::{MOST_BYTES, REFRESHES};
+use super::listing::{MAX_BYTES, REFRESHES};
 
 keys!(HttpKeys: url, refresh_interval);
 
@@ -57,7 +57,7 @@ impl WebList {
             .header(ACCEPT, "application/json")
             .header("X-Prometheus-Refresh-Interval-Seconds", seconds)
             .body(Bytes::new())?;
-        let most = MOST_BYTES as usize;
+        let most = MAX_BYTES as usize;
         let limit = time_limit(refresh_interval);
         let answer = timeout(limit, self.client.send(request, most + 1)).await;
         let answer =
@@ -74,7 +74,7 @@ impl WebList {
         ensure!(
             list.len() <= most,
             "the list is larger than {} MiB",
-            MOST_BYTES >> 20
+            MAX_BYTES >> 20
         );
         Ok(list)
     }

@@ -11,7 +11,7 @@ use heartprobe_yaml::problem::Place;
 use serde::{Deserialize, Serialize};
 
 /// The maximum size of a list. It allows 512 bytes for each of the maximum number of targets.
-pub(super) const MOST_BYTES: u64 = 512 << 20;
+pub(super) const MAX_BYTES: u64 = 512 << 20;
 
 /// The range of `refresh_interval`.
 pub(super) const REFRESHES: RangeInclusive<Duration> =

@@ -21,7 +21,7 @@ use self::reader::ListReader;
 use super::{
     dns_sd::DnsList,
     http_sd::{self, WebList},
-    listing::{Listing, MOST_BYTES},
+    listing::{Listing, MAX_BYTES},
     table::TargetTable,
     targets::Rules,
 };
@@ -124,7 +124,7 @@ impl TargetSource {
             TargetLists::Files(_) if fs::metadata(file).is_ok_and(|file| !file.is_file()) => {
                 anyhow::bail!("not a regular file")
             }
-            TargetLists::Files(_) => Ok(files::read(file, MOST_BYTES)?.into()),
+            TargetLists::Files(_) => Ok(files::read(file, MAX_BYTES)?.into()),
         }
     }
 

@@ -19,7 +19,7 @@ use heartprobe_time::{Moment, nanos};
 use probe_common::index::TargetIndex;
 
 /// The minimum length of a slot.
-const SHORTEST_SLOT: Duration = Duration::from_millis(1);
+const MIN_SLOT: Duration = Duration::from_millis(1);
 
 /// Slots are due together until they have this many pings, or span [`MAX_TICK`]. The pings of a
 /// tick leave back to back, so they and their replies must fit into the queue of a slow link.
@@ -36,7 +36,7 @@ const MAX_LAG: Duration = Duration::from_millis(200);
 
 /// After this many pings the others wait for the next call: a monitor that is behind must not send more in one turn than its
 /// sockets hold, or they overflow and it never recovers.
-const MOST_PINGS: usize = 4096;
+const MAX_PINGS: usize = 4096;
 
 /// When the slots of a wheel have `DENSE` targets each, further targets join them in runs of `RUN`. The rows of so many targets
 /// do not fit into the CPU's caches, and consecutive rows share pages and cache lines.
@@ -147,7 +147,7 @@ impl Schedule {
 
     /// Calls `ping` with every target that is due at `now` and the time at which it was due: in order within an interval, and
     /// each target at most once. If pings are behind by more than [`MAX_LAG`], the rest of the schedule is delayed. Each
-    /// interval hands out about [`MOST_PINGS`] targets; further ones are due at the next call.
+    /// interval hands out about [`MAX_PINGS`] targets; further ones are due at the next call.
     pub fn due(&mut self, now: Moment, mut ping: impl FnMut(TargetIndex, Moment)) {
         let lag = self.next_due().map_or(0, |at| now.since(at));
         self.delay += lag.saturating_sub(nanos(MAX_LAG));
@@ -173,7 +173,7 @@ impl Schedule {
 
 impl Wheel {
     fn new(interval: u64, now: u64) -> Self {
-        let slots = (interval / nanos(SHORTEST_SLOT)).clamp(1, MAX_SLOTS) as usize;
+        let slots = (interval / nanos(MIN_SLOT)).clamp(1, MAX_SLOTS) as usize;
         let mut wheel = Self {
             interval,
             slots: vec![Vec::new(); slots],
@@ -278,7 +278,7 @@ impl Wheel {
             self.seek(self.turn);
         }
         let mut pings = 0;
-        while self.targets > 0 && self.next < end && pings < MOST_PINGS {
+        while self.targets > 0 && self.next < end && pings < MAX_PINGS {
             let due_at = self.begin(*self.tick_of(self.next).end());
             let slot = &self.slots[(self.next % slots) as usize];
             for &target in slot {
@@ -288,7 +288,7 @@ impl Wheel {
             self.turn = self.next + 1;
             self.seek(self.turn);
         }
-        if pings < MOST_PINGS {
+        if pings < MAX_PINGS {
             self.turn = self.turn.max(end);
         }
     }

@@ -22,7 +22,7 @@ use heartprobe_os::{
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 /// The shortest and the longest time for which an answer is valid.
-const SHORTEST_TTL: Duration = Duration::from_secs(5);
+const MIN_TTL: Duration = Duration::from_secs(5);
 const MAX_TTL: Duration = Duration::from_mins(1);
 
 /// For how long an expired answer is used while the name is resolved again.
@@ -94,12 +94,12 @@ impl RedirectNames {
                 continue;
             };
             let was_silent = std::mem::take(&mut entry.is_silent);
-            (entry.is_asked, entry.valid_until) = (false, now + SHORTEST_TTL);
+            (entry.is_asked, entry.valid_until) = (false, now + MIN_TTL);
             let has_ipv4 = entry.addresses.iter().flatten().any(IpAddr::is_ipv4);
             match result {
                 Ok(found) if has_ipv4 && found.may_lack_ipv4() => entry.is_silent = true,
                 Ok(found) => {
-                    entry.valid_until = now + found.ttl.clamp(SHORTEST_TTL, MAX_TTL);
+                    entry.valid_until = now + found.ttl.clamp(MIN_TTL, MAX_TTL);
                     entry.addresses = Some(found.addresses);
                 }
                 Err(Unresolved::NoAnswer(error)) => {

@@ -18,7 +18,7 @@ use super::{packed_rtt::PackedRtt, zeroed::Zeroed};
 const KEPT: usize = 90;
 
 /// Pings are kept only in fleets up to this size, because each ping takes two bytes.
-const MOST_TARGETS: usize = 200_000;
+const MAX_TARGETS: usize = 200_000;
 
 /// The entries of a ring that are no [`PackedRtt`].
 const NONE: u16 = 0;
@@ -113,14 +113,14 @@ impl RecentPings {
     pub fn new(targets: usize) -> Self {
         // While a fleet is replaced, the numbers of its targets go up to twice its size.
         Self {
-            rings: Zeroed::new(targets.min(2 * MOST_TARGETS)),
+            rings: Zeroed::new(targets.min(2 * MAX_TARGETS)),
             is_off: AtomicBool::new(false),
         }
     }
 
     /// Turns recording on or off, depending on the size of the fleet.
     pub fn set_fleet_size(&self, targets: usize) {
-        let is_off = targets > MOST_TARGETS;
+        let is_off = targets > MAX_TARGETS;
         if self.is_off.swap(is_off, Relaxed) != is_off && is_off {
             // Otherwise these would look recent when the fleet shrinks again.
             self.rings.iter().for_each(PingRing::clear);
@@ -277,10 +277,10 @@ mod tests {
     fn large_fleets_keep_none() {
         let (pings, target) = (RecentPings::new(1 << 20), TargetIndex(5));
         pings.add(target, 1, Answered(1));
-        pings.set_fleet_size(MOST_TARGETS + 1);
+        pings.set_fleet_size(MAX_TARGETS + 1);
         pings.add(target, 2, Answered(1));
         assert_eq!(pings.get(target).count(), 0);
-        pings.set_fleet_size(MOST_TARGETS);
+        pings.set_fleet_size(MAX_TARGETS);
         pings.add(target, 3, Missed);
         assert!(pings.get(target).eq([Missed]));
     }

@@ -37,7 +37,7 @@ use probe_common::{
 use super::{PingLoop, host::PingedHost};
 
 /// How many pings to a host can be in flight. A few less than its row can distinguish, because some leave early or end late.
-pub(super) const MOST_IN_FLIGHT: u32 = WINDOW - 4;
+pub(super) const MAX_IN_FLIGHT: u32 = WINDOW - 4;
 
 /// Buffer for pongs that wait to be read, bytes.
 const BUFFER: usize = 1 << 20;
@@ -49,7 +49,7 @@ pub(super) struct PingPace {
     pub(super) count: u32,
     /// Time between two pings to a host.
     pub(super) interval: Duration,
-    /// Later pongs count as late. At most [`MOST_IN_FLIGHT`] intervals, and less than 2^32 ns.
+    /// Later pongs count as late. At most [`MAX_IN_FLIGHT`] intervals, and less than 2^32 ns.
     pub(super) timeout: Duration,
 }
 

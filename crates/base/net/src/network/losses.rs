@@ -30,7 +30,7 @@ const ONE_OF: u64 = 20;
 
 /// The shortest period over which loss is judged. A network change triggers an extra reading, and in a shorter period one lost frame
 /// would be a large fraction.
-const SHORTEST_WINDOW: Duration = Duration::from_secs(1);
+const MIN_WINDOW: Duration = Duration::from_secs(1);
 
 /// The counters in which drivers report a full ring; ena and gve use only the last two. `rx_dropped` is left out, because it also
 /// counts frames of unknown protocols.
@@ -76,7 +76,7 @@ impl FrameLosses {
     pub fn is_lossy(&mut self, link: &Link) -> bool {
         let at = clock::monotonic();
         let judged = self.judged.get(&link.index);
-        if judged.is_some_and(|&(since, _)| at.since(since) < nanos(SHORTEST_WINDOW)) {
+        if judged.is_some_and(|&(since, _)| at.since(since) < nanos(MIN_WINDOW)) {
             return self.lossy.contains(&link.index);
         }
         let (interface, now) = (&link.name, read(link));

@@ -32,7 +32,7 @@ const GROWN: Duration = Duration::from_secs(5);
 const SHRUNK: Duration = Duration::from_mins(1);
 
 /// An incident that never stops changing is reported after this time.
-const LONGEST_WAIT: Duration = Duration::from_mins(2);
+const MAX_WAIT: Duration = Duration::from_mins(2);
 
 /// Followers can open one incident twice. They agree on one of the two within this time.
 const RACE: Duration = Duration::from_secs(2);
@@ -195,7 +195,7 @@ impl Notices {
                     watch
                         .differs
                         .filter(|&since| {
-                            has_passed(watch.changed, steady) || has_passed(since, LONGEST_WAIT)
+                            has_passed(watch.changed, steady) || has_passed(since, MAX_WAIT)
                         })
                         // To a receiver that refused the start, the incident is new.
                         .map(|_| !orders.is_unheard(&subject))

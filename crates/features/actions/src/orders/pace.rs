@@ -27,7 +27,7 @@ const FIRST_GAP: Duration = Duration::from_secs(1);
 const MAX_GAP: Duration = Duration::from_secs(10);
 
 /// Below this gap, pacing ends.
-const SHORTEST_GAP: Duration = Duration::from_millis(100);
+const MIN_GAP: Duration = Duration::from_millis(100);
 
 /// Pacing also ends after this time without a request.
 const IDLE: Duration = Duration::from_mins(1);
@@ -105,7 +105,7 @@ impl Pace {
     /// Records the result of a request at `now`.
     pub fn finish(&mut self, result: Result<(), FailureKind>, now: Moment) {
         match result {
-            Ok(()) if self.gap < SHORTEST_GAP => self.gap = Duration::ZERO,
+            Ok(()) if self.gap < MIN_GAP => self.gap = Duration::ZERO,
             Ok(()) => self.gap = self.gap * 9 / 10,
             Err(FailureKind::Throttled(wait)) => {
                 if now >= self.paused_until {

@@ -180,10 +180,10 @@ fn waiting_orders_are_bounded_and_expire() {
     assert!((4..9).contains(&(now.0 / SECOND / 3600)), "{now:?}");
     assert_eq!(orders.start(1, |_| true, now)[0].id, "7");
 
-    for target in 0..MOST_TARGETS + 5 {
+    for target in 0..MAX_TARGETS + 5 {
         orders.add(order(&target.to_string(), Start, 0), Moment(0));
     }
-    assert_eq!(orders.waiting().count(), MOST_TARGETS);
+    assert_eq!(orders.waiting().count(), MAX_TARGETS);
 }
 
 #[test]

@@ -20,7 +20,7 @@ use super::{
 const STALL: Duration = Duration::from_millis(20);
 
 /// The longest wait while connections are open. A stall can be detected only as far as it outlasts the wait.
-const LONGEST_WAIT: Duration = Duration::from_millis(50);
+const MAX_WAIT: Duration = Duration::from_millis(50);
 
 /// The longest wait while a redirect lacks its address.
 const NAME_WAIT: Duration = Duration::from_millis(5);
@@ -354,7 +354,7 @@ impl<T> Dialer<T> {
         let now = self.account();
         if self.open > 0 {
             let longest = if self.resolving.is_empty() {
-                LONGEST_WAIT
+                MAX_WAIT
             } else {
                 NAME_WAIT
             };

@@ -16,7 +16,7 @@ use heartprobe_verdicts::connection::{CertificateChain, Failure, HeadReader};
 
 /// How much is read at most, with certificates, headers and body. A short body is read to its end only so that the server logs no
 /// broken connection.
-const MOST_BYTES: usize = 2 * HeadReader::MOST_BYTES;
+const MAX_BYTES: usize = 2 * HeadReader::MOST_BYTES;
 
 /// The same while a body is searched. It leaves room for the framing of small chunks and records.
 const MAX_BYTES_WITH_BODY: usize = 8 * MOST_SEARCHED;
@@ -110,7 +110,7 @@ impl Exchange {
             > if self.is_in_body() {
                 MAX_BYTES_WITH_BODY
             } else {
-                MOST_BYTES
+                MAX_BYTES
             }
     }
 

@@ -51,7 +51,7 @@ fn delayed_pings_are_sent_in_portions() {
     let mut pings = 0;
     while schedule.next_due().is_some_and(|at| at.0 <= 150 * MS) {
         let share = collect(&mut schedule, 150 * MS).len();
-        assert!((1..MOST_PINGS + 97).contains(&share), "{share}");
+        assert!((1..MAX_PINGS + 97).contains(&share), "{share}");
         pings += share;
     }
     assert_eq!(pings, 150 * 96);
@@ -264,7 +264,7 @@ proptest! {
 
 #[test]
 fn large_fleet_is_spread_evenly_in_runs() {
-    let mut wheel = Wheel::new(100 * nanos(SHORTEST_SLOT), 0);
+    let mut wheel = Wheel::new(100 * nanos(MIN_SLOT), 0);
     let slots: Vec<_> = (0..100_000)
         .map(|target| wheel.insert(TargetIndex(target)))
         .collect();
