@@ -119,6 +119,41 @@ fn assert_migrated_and_repaired(dump: &str) {
 }
 
 #[test]
+fn restore_during_an_upload_counts_no_outage_twice() {
+    require_root!("postgres");
+    let (net, files) = (Net::new(), folder());
+    let database = Postgres::start(&net.fleet, ADDRESS);
+    let fleet = Racks::start(&net, 6, 4);
+    let config =
+        fleet.configure(files.path()) + FAST + &database.section("fra", "silent_after: 6s");
+    fleet.kill(&rack(0));
+    let daemon = Daemon::run_in(files, &net.monitor, &config);
+    let count = "SELECT sum(outages) FROM heartprobe.daily_availability
+        JOIN heartprobe.clusters USING (cluster) WHERE label = '' AND archived IS NOT NULL";
+    until_rows(&database, count, "5", &daemon);
+
+    // An upload deletes expired outages after it has read the cursor, and before it writes sums.
+    // The restore lasts until these are due.
+    database.change(
+        "CREATE FUNCTION heartprobe_data.restore() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+            DELETE FROM heartprobe_data.pending;
+            IF FOUND THEN
+                DELETE FROM heartprobe_data.sums;
+                UPDATE heartprobe_data.clusters SET archived = NULL;
+                PERFORM pg_sleep(3);
+            END IF;
+            RETURN NULL;
+         END $$;
+         CREATE TABLE heartprobe_data.pending AS SELECT;
+         CREATE TRIGGER restore AFTER DELETE ON heartprobe_data.outages
+            EXECUTE FUNCTION heartprobe_data.restore()",
+    );
+    let is_restored = || database.change("SELECT count(*) FROM heartprobe_data.pending") == "0";
+    assert!(poll(WITHIN, || is_restored().then_some(())).is_some());
+    until_rows(&database, count, "5", &daemon);
+}
+
+#[test]
 fn clusters_keep_their_rows_whatever_their_names() {
     require_root!("postgres");
     let sites = Cluster::new(2);

@@ -28,12 +28,14 @@ const STORED: &str = "
 
 /// Replaces the rows from `$2` to `$3` and moves the cursor, both or neither. A past period keeps
 /// the labels that have left `topology`. A cursor other than `$5` was restored from a backup since
-/// the outages were written, and stays.
+/// the upload began. Nothing is written then, because time beyond the cursor would be summed twice.
 const WRITE: &str = "
-    WITH new AS (
-        SELECT * FROM jsonb_populate_recordset(NULL::heartprobe_data.sums, $4::jsonb)
+    WITH unchanged AS (
+        SELECT FROM heartprobe_data.clusters WHERE cluster = $1 AND coalesce(heartprobe_data.to_ms(archived), 0) = $5::bigint
+    ), new AS (
+        SELECT * FROM jsonb_populate_recordset(NULL::heartprobe_data.sums, $4::jsonb) WHERE EXISTS (TABLE unchanged)
     ), removed AS (
-        DELETE FROM heartprobe_data.sums WHERE cluster = $1
+        DELETE FROM heartprobe_data.sums WHERE cluster = $1 AND EXISTS (TABLE unchanged)
             AND since >= heartprobe_data.from_ms($2::bigint) AND since < heartprobe_data.from_ms($3::bigint)
             AND ($3::bigint > $5::bigint OR label IN (SELECT label FROM new))
             AND (since > heartprobe_data.from_ms($2::bigint)
