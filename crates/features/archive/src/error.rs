@@ -48,6 +48,10 @@ impl ArchiveError {
         matches!(self, Self::Database(error) if error.code().is_some_and(is_content))
     }
 
+    pub fn is_division_by_zero(&self) -> bool {
+        matches!(self, Self::Database(error) if error.code() == Some(&SqlState::DIVISION_BY_ZERO))
+    }
+
     /// Returns whether the database lacks the tables, which the first leader creates.
     pub fn is_without_schema(&self) -> bool {
         matches!(self, Self::Database(error) if lacks_schema(error))

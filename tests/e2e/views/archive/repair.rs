@@ -118,9 +118,8 @@ fn assert_migrated_and_repaired(dump: &str) {
     assert_eq!(database.read(OLD_HISTORY).unwrap(), old_history);
 }
 
-#[test]
-fn restore_during_an_upload_counts_no_outage_twice() {
-    require_root!("postgres");
+/// Sets up a `fault` that strikes an upload once, when it takes the first value of `strikes`.
+fn assert_counted_once_after(fault: &str) {
     let (net, files) = (Net::new(), folder());
     let database = Postgres::start(&net.fleet, ADDRESS);
     let fleet = Racks::start(&net, 6, 4);
@@ -132,25 +131,46 @@ fn restore_during_an_upload_counts_no_outage_twice() {
         JOIN heartprobe.clusters USING (cluster) WHERE label = '' AND archived IS NOT NULL";
     until_rows(&database, count, "5", &daemon);
 
+    database.change(&format!("CREATE SEQUENCE heartprobe_data.strikes; {fault}"));
+    let is_over = || database.change("SELECT last_value > 2 FROM heartprobe_data.strikes") == "t";
+    assert!(poll(WITHIN, || is_over().then_some(())).is_some());
+    until_rows(&database, count, "5", &daemon);
+}
+
+#[test]
+fn restore_during_an_upload_counts_no_outage_twice() {
+    require_root!("postgres");
     // An upload deletes expired outages after it has read the cursor, and before it writes sums.
     // The restore lasts until these are due.
-    database.change(
+    assert_counted_once_after(
         "CREATE FUNCTION heartprobe_data.restore() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
-            DELETE FROM heartprobe_data.pending;
-            IF FOUND THEN
+            IF nextval('heartprobe_data.strikes') = 1 THEN
                 DELETE FROM heartprobe_data.sums;
                 UPDATE heartprobe_data.clusters SET archived = NULL;
                 PERFORM pg_sleep(3);
             END IF;
             RETURN NULL;
          END $$;
-         CREATE TABLE heartprobe_data.pending AS SELECT;
          CREATE TRIGGER restore AFTER DELETE ON heartprobe_data.outages
             EXECUTE FUNCTION heartprobe_data.restore()",
     );
-    let is_restored = || database.change("SELECT count(*) FROM heartprobe_data.pending") == "0";
-    assert!(poll(WITHIN, || is_restored().then_some(())).is_some());
-    until_rows(&database, count, "5", &daemon);
+}
+
+#[test]
+fn interrupted_upload_with_refused_rows_counts_no_outage_twice() {
+    require_root!("postgres");
+    assert_counted_once_after(
+        "LOCK heartprobe_data.clusters;
+         DELETE FROM heartprobe_data.sums;
+         UPDATE heartprobe_data.clusters SET archived = NULL;
+         ALTER TABLE heartprobe_data.sums ADD CHECK (value <> 'r02');
+         CREATE FUNCTION heartprobe_data.interrupt() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+            ASSERT nextval('heartprobe_data.strikes') > 1;
+            RETURN NULL;
+         END $$;
+         CREATE TRIGGER interrupt AFTER UPDATE OF archived ON heartprobe_data.clusters
+            FOR EACH ROW EXECUTE FUNCTION heartprobe_data.interrupt()",
+    );
 }
 
 #[test]

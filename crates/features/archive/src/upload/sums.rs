@@ -29,9 +29,13 @@ const STORED: &str = "
 /// Replaces the rows from `$2` to `$3` and moves the cursor, both or neither. A past period keeps
 /// the labels that have left `topology`. A cursor other than `$5` was restored from a backup since
 /// the upload began. Nothing is written then, because time beyond the cursor would be summed twice.
+///
+/// If `$6` is 0, this is a dry run, which a division by zero rolls back. An explicit transaction
+/// would also roll back the heartbeats, which share the connection.
 const WRITE: &str = "
     WITH unchanged AS (
-        SELECT FROM heartprobe_data.clusters WHERE cluster = $1 AND coalesce(heartprobe_data.to_ms(archived), 0) = $5::bigint
+        SELECT FROM heartprobe_data.clusters
+        WHERE cluster = $1 AND coalesce(heartprobe_data.to_ms(archived), 0) = $5::bigint FOR UPDATE
     ), new AS (
         SELECT * FROM jsonb_populate_recordset(NULL::heartprobe_data.sums, $4::jsonb) WHERE EXISTS (TABLE unchanged)
     ), removed AS (
@@ -49,10 +53,12 @@ const WRITE: &str = "
             hosts = excluded.hosts, outages = excluded.outages, continued = excluded.continued, up_ms = excluded.up_ms,
             down_ms = excluded.down_ms, unknown_ms = excluded.unknown_ms, maintenance_ms = excluded.maintenance_ms,
             unobserved_ms = excluded.unobserved_ms, longest_ms = excluded.longest_ms, recorded_ms = excluded.recorded_ms
-        WHERE stored IS DISTINCT FROM excluded
+        WHERE stored IS DISTINCT FROM excluded RETURNING 1
+    ), moved AS (
+        UPDATE heartprobe_data.clusters SET archived = heartprobe_data.from_ms($3::bigint)
+        WHERE cluster = $1 AND $3::bigint > $5::bigint AND EXISTS (TABLE unchanged)
     )
-    UPDATE heartprobe_data.clusters SET archived = heartprobe_data.from_ms($3::bigint)
-    WHERE cluster = $1 AND $3::bigint > $5::bigint AND coalesce(heartprobe_data.to_ms(archived), 0) = $5::bigint";
+    SELECT (count(*) / $6::int)::text FROM written";
 
 /// A row of the table `sums`.
 #[derive(Debug, Default, Serialize)]
@@ -169,19 +175,23 @@ pub(super) async fn write(
     rows: &[SumRow],
     archived: u64,
 ) -> Result<(), ArchiveError> {
-    let replace = async |rows: &[&SumRow], end: u64| {
-        let [start, end, archived] = [period.start, end, archived].map(|time| time.to_string());
-        let parameters = [writer.cluster, &start, &end, &json(&rows)?, &archived];
-        writer.database.run(WRITE, &parameters).await.map(drop)
+    let [start, end, archived] = [period.start, period.end, archived].map(|time| time.to_string());
+    let replace = async |rows: &[&SumRow], is_dry_run: bool| {
+        let (rows, divisor) = (json(&rows)?, if is_dry_run { "0" } else { "1" });
+        let parameters = [writer.cluster, &start, &end, &rows, &archived, divisor];
+        match writer.database.run(WRITE, &parameters).await {
+            Err(error) if is_dry_run && error.is_division_by_zero() => Ok(()),
+            result => result.map(drop),
+        }
     };
     let (rows, mut accepted): (Vec<_>, Vec<&SumRow>) = (rows.iter().collect(), Vec::new());
-    match replace(&rows, period.end).await {
+    match replace(&rows, false).await {
         Err(error) if error.is_about_content() && !rows.is_empty() => {}
         result => return result,
     }
-    // With an end of 0, the statement neither deletes rows nor moves the cursor.
-    let send = async |batch| replace(batch, 0).await.map(|()| accepted.extend(batch));
+    // Dry runs find the refused rows, so that an interruption leaves no partial period.
+    let send = async |batch| replace(batch, true).await.map(|()| accepted.extend(batch));
     let describe = |row: &&SumRow| format!("sums of the group {}", row.group_name);
     writer.in_batches(&rows, rows.len(), describe, send).await?;
-    replace(&accepted, period.end).await
+    replace(&accepted, false).await
 }
