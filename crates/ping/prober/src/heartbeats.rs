@@ -180,7 +180,7 @@ impl Heartbeats {
             .is_some_and(|host| host.is_restarting)
     }
 
-    /// Notes that a service is in an announced restart. That of the agent also covers the pings.
+    /// Notes that a service is in an announced restart. The agent's restart also covers the pings.
     fn note_restart(&mut self, target: TargetIndex, service: &str) {
         if let Some(host) = self.hosts.get_mut(target) {
             host.is_restarting |= service == AGENT;

@@ -289,6 +289,7 @@ impl Selection {
             let others = if is_new { *kept - own } else { 0 };
             let covered = groups.get(group).copied().unwrap_or_default();
             // While discovery is incomplete, the limit is too low, and must not put a subject back into service.
+            // A restarting one may return, or it would stay beside the host that takes its place.
             let stays = !is_new
                 && !self.downtime.restarting.contains(&subject)
                 && (covered.is_incomplete || keeps_down && !up.contains(&subject));

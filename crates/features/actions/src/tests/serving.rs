@@ -209,7 +209,7 @@ fn restarting_host_gives_its_place_to_a_failed_one() {
 }
 
 #[test]
-fn restarting_host_keeps_a_place_that_its_published_state_has_earned() {
+fn overloaded_host_stays_drained_during_a_restart() {
     let mut rule = balancer();
     rule.states.push(State::Overloaded.into());
     let mut pool = Pool::new(rule);

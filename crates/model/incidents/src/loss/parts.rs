@@ -11,7 +11,7 @@ use crate::{Domains, IncidentScope, domains::Domain, search::likelihood};
 /// The log-likelihood ratio from which parts do not differ by chance.
 const MIN_CONTRAST: f64 = 12.0;
 
-/// Sites have their own links and fail separately, so less suffices for them. That holds only in a
+/// Sites have their own links and fail separately, so they need a lower ratio. That holds only in a
 /// new scope, because a known one is tested in every search.
 const MIN_CONTRAST_OF_SITES: f64 = 4.0;
 

@@ -125,7 +125,7 @@ impl Heartbeats {
         if after == State::Dead {
             row.close_session();
         }
-        // A host that goes on replying without its agent, as by ICMP, has no excuse for a miss.
+        // Misses count as loss if the host still replies without its agent, as by ICMP.
         if is_planned && after == State::Critical && answered < last_beat + limits.timeout {
             self.note_restart(target, &context.service_name(service));
         }
