@@ -80,6 +80,8 @@ pub struct Downtime {
     pub matching: HashSet<Subject>,
     /// The candidates outside windows that match only because of an announced restart.
     pub restarting: HashSet<Subject>,
+    /// The candidates that match although they still work: overloaded, lossy, or in a window.
+    pub working: HashSet<Subject>,
 }
 
 /// What has changed.
@@ -258,8 +260,10 @@ impl Selection {
         sort_by_rank(&mut matching, |(is_new, _, subject)| {
             // A failed host needs its place more than a healthy one in a window does.
             let is_planned = self.downtime.matching.contains(subject);
-            let is_restarting = self.downtime.restarting.contains(subject);
-            [up.contains(subject), is_restarting, *is_new, is_planned]
+            // Only a failed host takes the place of a restarting one, which may be switched off.
+            let yields = self.downtime.restarting.contains(subject)
+                || *is_new && self.downtime.working.contains(subject);
+            [up.contains(subject), yields, *is_new, is_planned]
                 .into_iter()
                 .fold(0, |rank, comes_later| 2 * rank + i128::from(comes_later))
         });

@@ -209,6 +209,21 @@ fn restarting_host_gives_its_place_to_a_failed_one() {
 }
 
 #[test]
+fn restarting_host_keeps_its_place_from_a_working_one() {
+    let mut rule = balancer_with_windows();
+    rule.states.push(State::Overloaded.into());
+    let mut pool = Pool::new(rule);
+    pool.set(0, [Critical, Critical]);
+    assert_eq!(pool.active(20), ["0"]);
+    pool.set_window(1, true);
+    assert_eq!(pool.active(1), ["0"], "a healthy host is in a window");
+    pool.set(2, [State::Overloaded, Up]);
+    assert_eq!(pool.active(1), ["0"], "a host is overloaded");
+    pool.set(2, [Zombie, Dead]);
+    assert_eq!(pool.active(1), ["2"]);
+}
+
+#[test]
 fn overloaded_host_stays_drained_during_a_restart() {
     let mut rule = balancer();
     rule.states.push(State::Overloaded.into());

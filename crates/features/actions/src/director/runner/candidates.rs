@@ -215,10 +215,15 @@ impl RuleView<'_> {
         let restarting = matches
             .iter()
             .filter(|own| own.is_restarting && !own.in_maintenance);
+        let working = matches.iter().filter(|own| {
+            use ReportedState::{Lossy, Maintenance, Verdict};
+            matches!(own.reason, Maintenance | Lossy | Verdict(State::Overloaded))
+        });
         Downtime {
             down: down.iter().filter_map(subject).collect(),
             matching: matching.filter_map(|own| subject(&own.index)).collect(),
             restarting: restarting.filter_map(|own| subject(&own.index)).collect(),
+            working: working.filter_map(|own| subject(&own.index)).collect(),
         }
     }
 
