@@ -420,7 +420,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: No monitor leads the cluster.
-          description: 'Verdicts are not affected, but commands, webhooks and HAProxy actions on verdicts do not run. The logs of the monitors say why they cannot elect a leader.'
+          description: 'Verdicts are not affected, but rules on verdicts with command, webhook or haproxy do not run. The logs of the monitors say why they cannot elect a leader.'
           runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobemonitornoleader
 
       - alert: HeartprobeMonitorFleetDiffers
