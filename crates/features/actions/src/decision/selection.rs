@@ -261,8 +261,9 @@ impl Selection {
             // A failed host needs its place more than a healthy one in a window does.
             let is_planned = self.downtime.matching.contains(subject);
             // Only a failed host takes the place of a restarting one, which may be switched off.
-            let yields = self.downtime.restarting.contains(subject)
-                || *is_new && self.downtime.working.contains(subject);
+            let (restarting, working) = (&self.downtime.restarting, &self.downtime.working);
+            let yields = restarting.contains(subject)
+                || *is_new && !restarting.is_empty() && working.contains(subject);
             [up.contains(subject), yields, *is_new, is_planned]
                 .into_iter()
                 .fold(0, |rank, comes_later| 2 * rank + i128::from(comes_later))

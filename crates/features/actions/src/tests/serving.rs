@@ -219,8 +219,23 @@ fn restarting_host_keeps_its_place_from_a_working_one() {
     assert_eq!(pool.active(1), ["0"], "a healthy host is in a window");
     pool.set(2, [State::Overloaded, Up]);
     assert_eq!(pool.active(1), ["0"], "a host is overloaded");
+    pool.set(2, [State::Overloaded, Critical]);
+    assert_eq!(pool.active(20), ["0"], "the overloaded host restarts too");
     pool.set(2, [Zombie, Dead]);
     assert_eq!(pool.active(1), ["2"]);
+}
+
+#[test]
+fn without_restarts_the_longest_wait_gets_a_free_place() {
+    let mut rule = balancer();
+    rule.states.push(State::Overloaded.into());
+    let mut pool = Pool::new(rule);
+    for (host, state) in [(0, Dead), (1, State::Overloaded), (2, Dead)] {
+        pool.set(host, [state, Up]);
+        assert_eq!(pool.active(1), ["0"]);
+    }
+    pool.set(0, [Up, Up]);
+    assert_eq!(pool.active(60), ["1"]);
 }
 
 #[test]

@@ -27,8 +27,8 @@ pub struct Match {
     since: Moment,
     /// Whether its own window or that of a parent covers it.
     in_maintenance: bool,
-    /// Whether it matches only by the state that is derived from an announced restart.
-    is_restarting: bool,
+    /// The reason by the published verdict. `None`: it matches only because of an announced restart.
+    published_reason: Option<ReportedState>,
     /// See [`ActionRule::has_evidence`].
     pub has_evidence: bool,
 }
@@ -121,9 +121,7 @@ impl RuleView<'_> {
                 reason: rule.reason(state, is_lossy, in_maintenance)?,
                 since: verdict.since(),
                 in_maintenance: in_maintenance || parents.cover(overview, index),
-                is_restarting: rule
-                    .reason(published.state(), is_lossy, in_maintenance)
-                    .is_none(),
+                published_reason: rule.reason(published.state(), is_lossy, in_maintenance),
                 has_evidence: rule.has_evidence(self.observation, (index, None), state, self.now),
             })
         })
@@ -143,10 +141,7 @@ impl RuleView<'_> {
                 reason: self.rule.reason(state, false, in_maintenance)?,
                 since: verdict.since(),
                 in_maintenance: in_maintenance || parents.cover(overview, target),
-                is_restarting: self
-                    .rule
-                    .reason(published.state(), false, in_maintenance)
-                    .is_none(),
+                published_reason: self.rule.reason(published.state(), false, in_maintenance),
                 has_evidence: self.rule.has_evidence(
                     self.observation,
                     (target, Some(service)),
@@ -214,10 +209,13 @@ impl RuleView<'_> {
             .filter(|own| acts_on_windows && own.in_maintenance);
         let restarting = matches
             .iter()
-            .filter(|own| own.is_restarting && !own.in_maintenance);
+            .filter(|own| own.published_reason.is_none() && !own.in_maintenance);
         let working = matches.iter().filter(|own| {
             use ReportedState::{Lossy, Maintenance, Verdict};
-            matches!(own.reason, Maintenance | Lossy | Verdict(State::Overloaded))
+            matches!(
+                own.published_reason,
+                Some(Maintenance | Lossy | Verdict(State::Overloaded))
+            )
         });
         Downtime {
             down: down.iter().filter_map(subject).collect(),
