@@ -264,7 +264,9 @@ impl Selection {
             let (restarting, working) = (&self.downtime.restarting, &self.downtime.working);
             let yields = restarting.contains(subject)
                 || *is_new && !restarting.is_empty() && working.contains(subject);
-            [up.contains(subject), yields, *is_new, is_planned]
+            // A displaced host gets its place back when a host in a window counts again.
+            let is_waiting = *is_new && (is_planned || !self.displaced.contains(subject));
+            [up.contains(subject), yields, is_waiting, is_planned]
                 .into_iter()
                 .fold(0, |rank, comes_later| 2 * rank + i128::from(comes_later))
         });

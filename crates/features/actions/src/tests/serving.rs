@@ -239,6 +239,21 @@ fn without_restarts_the_longest_wait_gets_a_free_place() {
 }
 
 #[test]
+fn last_working_host_serves_again_before_its_window_ends() {
+    let mut rule = balancer_with_windows();
+    rule.limits.at_most = 99;
+    let (mut pool, dead) = (Pool::new(rule), ["0", "1", "2", "3", "4"]);
+    (0..5).for_each(|host| pool.set(host, [Dead, Dead]));
+    pool.set_window(5, true);
+    assert_eq!(pool.active(1), dead);
+    pool.set(5, [Zombie, Dead]);
+    assert_eq!(pool.active(1), ["0", "1", "2", "3", "5"]);
+    pool.set(5, [Up, Up]);
+    assert_eq!(pool.active(1), dead);
+    assert_eq!(pool.active(600), dead);
+}
+
+#[test]
 fn overloaded_host_stays_drained_during_a_restart() {
     let mut rule = balancer();
     rule.states.push(State::Overloaded.into());
