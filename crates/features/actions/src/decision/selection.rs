@@ -264,8 +264,7 @@ impl Selection {
             let (restarting, working) = (&self.downtime.restarting, &self.downtime.working);
             let yields = restarting.contains(subject)
                 || *is_new && !restarting.is_empty() && working.contains(subject);
-            // A displaced host gets its place back when a host in a window counts again.
-            let is_waiting = *is_new && (is_planned || !self.displaced.contains(subject));
+            let is_waiting = *is_new && !self.reclaims_place(subject, groups);
             [up.contains(subject), yields, is_waiting, is_planned]
                 .into_iter()
                 .fold(0, |rank, comes_later| 2 * rank + i128::from(comes_later))
@@ -337,6 +336,15 @@ impl Selection {
             self.settled_until = now;
         }
         decision
+    }
+
+    /// Returns whether a failed host that the limit has released comes before the hosts in windows.
+    /// Commands and groups with unread lists release no host for it, so the limit would not hold.
+    fn reclaims_place(&self, subject: &Subject, groups: &HashMap<Arc<str>, GroupCoverage>) -> bool {
+        self.displaced.contains(subject)
+            && !self.downtime.working.contains(subject)
+            && self.keeps_down.is_none()
+            && (groups.get(&subject.target().group)).is_some_and(|own| !own.is_incomplete)
     }
 
     /// Returns how many members of each group are left out of `at_most`.

@@ -316,3 +316,30 @@ fn restarting_hosts_exceed_no_limit_while_discovery_is_incomplete() {
         assert_eq!(*selection.active(), BTreeSet::from(expected));
     }
 }
+
+#[test]
+fn displaced_host_reclaims_its_place_only_if_failed_and_within_the_limit() {
+    let only = |number| HashSet::from([host("web", number)]);
+    for (case, expected) in [("failed", 0), ("works", 1), ("unread", 1), ("command", 1)] {
+        let (mut selection, limits) = (Selection::default(), ActionLimits::default());
+        // Host 1 is in a window. It is healthy, then down, and then healthy again.
+        for (step, active) in [0, 1, expected].into_iter().enumerate() {
+            let mut groups = members(2);
+            let mut downtime = Downtime {
+                matching: only(1),
+                ..Downtime::default()
+            };
+            match (step, case) {
+                (1, _) => downtime.down = only(1),
+                (2, "works") => downtime.working = only(0),
+                (2, "unread") => groups.get_mut("web").unwrap().is_incomplete = true,
+                (2, "command") => selection.keep_down_subjects(limits),
+                _ => {}
+            }
+            selection.set_downtime(downtime);
+            selection.decide(limits, 0, &groups, dead_since(1, 0..2), Moment(SECOND));
+            let active = BTreeSet::from([host("web", active)]);
+            assert_eq!(*selection.active(), active, "{case}, step {step}");
+        }
+    }
+}
