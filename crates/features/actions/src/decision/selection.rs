@@ -258,16 +258,7 @@ impl Selection {
         let up: HashSet<Subject> = up.map(|candidate| candidate.subject.clone()).collect();
         let mut matching = self.matching_for(wait, groups, candidates, now);
         sort_by_rank(&mut matching, |(is_new, _, subject)| {
-            // A failed host needs its place more than a healthy one in a window does.
-            let is_planned = self.downtime.matching.contains(subject);
-            // Only a failed host takes the place of a restarting one, which may be switched off.
-            let (restarting, working) = (&self.downtime.restarting, &self.downtime.working);
-            let yields = restarting.contains(subject)
-                || *is_new && !restarting.is_empty() && working.contains(subject);
-            let is_waiting = *is_new && !self.reclaims_place(subject, groups);
-            [up.contains(subject), yields, is_waiting, is_planned]
-                .into_iter()
-                .fold(0, |rank, comes_later| 2 * rank + i128::from(comes_later))
+            self.rank(subject, *is_new, up.contains(subject), groups)
         });
         let exempt = self.exempt_by_group(groups);
         let gone = self.active.iter();
@@ -336,6 +327,26 @@ impl Selection {
             self.settled_until = now;
         }
         decision
+    }
+
+    /// Returns a subject's rank for a place within the limits. Lower ranks come first.
+    fn rank(
+        &self,
+        subject: &Subject,
+        is_new: bool,
+        is_up: bool,
+        groups: &HashMap<Arc<str>, GroupCoverage>,
+    ) -> i128 {
+        // Only a failed host takes the place of a restarting one, which may be switched off.
+        let (restarting, working) = (&self.downtime.restarting, &self.downtime.working);
+        let yields = restarting.contains(subject)
+            || is_new && !restarting.is_empty() && working.contains(subject);
+        let is_waiting = is_new && !self.reclaims_place(subject, groups);
+        // A failed host needs its place more than a healthy one in a window does.
+        let is_planned = self.downtime.matching.contains(subject);
+        [is_up, yields, is_waiting, is_planned]
+            .into_iter()
+            .fold(0, |rank, comes_later| 2 * rank + i128::from(comes_later))
     }
 
     /// Returns whether a failed host that the limit has released comes before the hosts in windows.

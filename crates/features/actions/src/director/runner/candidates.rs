@@ -27,7 +27,7 @@ pub struct Match {
     since: Moment,
     /// Whether its own window or that of a parent covers it.
     in_maintenance: bool,
-    /// The reason by the published verdict. `None`: it matches only because of an announced restart.
+    /// The reason by the published verdict. `None`: only an announced restart makes it match.
     published_reason: Option<ReportedState>,
     /// See [`ActionRule::has_evidence`].
     pub has_evidence: bool,
