@@ -41,6 +41,8 @@ pub enum Cause {
     PingsBlocked(u32, Arc<str>),
     /// The host is alive, but the named service is dead.
     ServiceSilent(Arc<str>),
+    /// The host is alive, but several services are dead. The first to die comes first.
+    ServicesDead(Arc<[DeadService]>),
     /// It is not pinged, and no beats of this service arrive.
     HostSilent(Arc<str>),
     /// Its pings could not be sent, or their pongs could not be received.
@@ -83,6 +85,15 @@ pub enum Cause {
     Traced(Arc<(Self, PathEnd)>),
 }
 
+/// One of the services of [`Cause::ServicesDead`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DeadService {
+    /// Its name.
+    pub name: Arc<str>,
+    /// Whether it reported a failure, rather than fell silent.
+    pub has_failed: bool,
+}
+
 impl Cause {
     /// How many bits [`Cause::to_bits`] takes.
     pub const BITS: u32 = 21;
@@ -107,6 +118,19 @@ impl Cause {
         matches!(self, Self::PingsBlocked(..) | Self::ReachedFrom(_))
     }
 
+    /// Returns the dead service that the cause names first.
+    pub fn dead_service(&self) -> Option<&str> {
+        match self {
+            Self::ServiceSilent(name) | Self::HostSilent(name) | Self::FailureReported(name) => {
+                Some(name)
+            }
+            Self::ServicesDead(services) => Some(&services.first()?.name),
+            Self::WrongKey(cause) => cause.dead_service(),
+            Self::Traced(traced) => traced.0.dead_service(),
+            _ => None,
+        }
+    }
+
     /// Returns where the path to the host ends, if that was found out.
     pub fn path_end(&self) -> Option<&PathEnd> {
         match self {
@@ -128,7 +152,7 @@ impl Cause {
             Self::MemoryUsed(figure) => (4, figure),
             Self::Missed(figure) => (5, figure),
             Self::PingsBlocked(figure, _) => (6, figure),
-            Self::ServiceSilent(_) => (7, 0),
+            Self::ServiceSilent(_) | Self::ServicesDead(_) => (7, 0),
             Self::HostSilent(_) => (8, 0),
             Self::PingsUnsent => (9, 0),
             Self::NameUnresolved => (10, 0),
@@ -241,6 +265,7 @@ impl fmt::Display for Cause {
             Self::ServiceSilent(service) => {
                 write!(f, "the host lives, but no beats of {service} arrive")
             }
+            Self::ServicesDead(services) => write_dead_services(f, services),
             Self::HostSilent(service) => write!(f, "no beats of {service} arrive"),
             Self::PingsUnsent => {
                 f.write_str("the monitor cannot send pings there or receive the pongs")
@@ -261,17 +286,10 @@ impl fmt::Display for Cause {
             ),
             Self::FailureReported(service) => write!(f, "{service} reported failure"),
             Self::RestartAnnounced => f.write_str("a restart was announced"),
-            Self::ReachedFrom(hosts) => match &**hosts {
-                [] => f.write_str("reached from other hosts, not from here"),
-                [host] => write!(f, "reached from {host}, not from here"),
-                [hosts @ .., last] => {
-                    write!(
-                        f,
-                        "reached from {} and {last}, not from here",
-                        hosts.join(", ")
-                    )
-                }
-            },
+            Self::ReachedFrom(hosts) => {
+                let hosts = list(hosts).unwrap_or_else(|| "other hosts".to_owned());
+                write!(f, "reached from {hosts}, not from here")
+            }
             Self::KnownAlive => {
                 f.write_str("no monitor reaches it, but other hosts do, or its beats arrive")
             }
@@ -286,6 +304,28 @@ impl fmt::Display for Cause {
             Self::Traced(traced) => write!(f, "{}; {}", traced.0, traced.1),
         }
     }
+}
+
+/// Released monitors know a dead service by the start of the one sentence or the end of the other,
+/// so the silent services come first.
+fn write_dead_services(f: &mut fmt::Formatter<'_>, services: &[DeadService]) -> fmt::Result {
+    let names = |has_failed| {
+        let alike = (services.iter()).filter(|service| service.has_failed == has_failed);
+        let names: Vec<_> = alike.map(|service| service.name.clone()).collect();
+        list(&names).map(Arc::from)
+    };
+    let silent = names(false).map(Cause::ServiceSilent);
+    let failed = names(true).map(Cause::FailureReported);
+    let parts: Vec<_> = silent.iter().chain(&failed).map(Cause::to_string).collect();
+    f.write_str(&parts.join("; "))
+}
+
+/// Returns `a, b and c`; `None` without names.
+fn list(names: &[Arc<str>]) -> Option<String> {
+    Some(match names.split_last()? {
+        (only, []) => only.to_string(),
+        (last, others) => format!("{} and {last}", others.join(", ")),
+    })
 }
 
 #[cfg(test)]

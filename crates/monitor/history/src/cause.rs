@@ -129,3 +129,17 @@ fn every_cause_is_read_as_its_kind() {
         assert_eq!(CauseKind::of(&cause.to_string()), expected, "{cause}");
     }
 }
+
+#[test]
+fn several_dead_services_are_read_like_one() {
+    use heartprobe_verdicts::cause::{Cause, DeadService};
+
+    for failures in [[false, false], [true, false], [false, true], [true, true]] {
+        let services = failures.map(|has_failed| DeadService {
+            name: "behind".into(),
+            has_failed,
+        });
+        let text = Cause::ServicesDead(services.into()).to_string();
+        assert_eq!(CauseKind::of(&text), CauseKind::DeadService, "{text}");
+    }
+}

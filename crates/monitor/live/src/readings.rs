@@ -14,7 +14,11 @@ use heartprobe_rows::{
 };
 use heartprobe_time::Moment;
 use heartprobe_verdicts::{
-    baseline::RttBaseline, cause::Cause, connection::Failure, loss::LossHistory, verdict::State,
+    baseline::RttBaseline,
+    cause::{Cause, DeadService},
+    connection::Failure,
+    loss::LossHistory,
+    verdict::State,
 };
 use probe_common::{
     clock::Exchange,
@@ -77,13 +81,13 @@ pub struct ServiceReading<'a> {
 }
 
 /// Returns the cause of a target's verdict. If a service caused the verdict, the cause reflects that service's current state.
-/// Among several dead services, it names the one that died first.
+/// The cause of a zombie names all its dead services.
 pub fn cause_with_service(
     verdict: Verdict,
     probe: Probe,
     services: impl Iterator<Item = (Verdict, Arc<str>)>,
 ) -> Cause {
-    let mut reason = None;
+    let (mut reason, mut all_dead) = (None, Vec::new());
     let cause = verdict.cause(|is_beating| {
         let rank = |(service, _): &(Verdict, Arc<str>)| {
             let fits = match (is_beating, service.state()) {
@@ -93,16 +97,24 @@ pub fn cause_with_service(
             };
             (fits, Reverse(service.since()))
         };
+        let services = services.inspect(|service| {
+            all_dead.extend((service.0.state() == State::Dead).then(|| service.clone()));
+        });
         let service = services.max_by_key(rank);
         reason = service.as_ref().map(|(service, _)| *service);
         service.map_or_else(|| "a service".into(), |(_, name)| name)
     });
+    let has_failed = |service: Verdict| matches!(service.bare_cause(), Cause::FailureReported(_));
+    if verdict.state() == State::Zombie && all_dead.len() > 1 {
+        all_dead.sort_by_key(|(service, _)| service.since());
+        let services = all_dead.into_iter().map(|(service, name)| DeadService {
+            name,
+            has_failed: has_failed(service),
+        });
+        return Cause::ServicesDead(services.collect());
+    }
     let dead = reason.filter(|service| service.state() == State::Dead);
-    let has_failed = dead.map(|service| {
-        let cause = service.bare_cause();
-        matches!(cause, Cause::FailureReported(_))
-    });
-    let cause = match (cause, has_failed) {
+    let cause = match (cause, dead.map(has_failed)) {
         (Cause::ServiceSilent(name) | Cause::HostSilent(name), Some(true)) => {
             Cause::FailureReported(name)
         }
@@ -288,6 +300,7 @@ impl<'a> TargetReading<'a> {
     fn with_wrong_key(&self, cause: Cause) -> Cause {
         let needs_key = match cause {
             Cause::Missed(_) => self.class.probe == Probe::Heartprobe,
+            Cause::ServicesDead(ref services) => services.iter().any(|service| !service.has_failed),
             Cause::ReachableFrom(0, _)
             | Cause::ServiceSilent(_)
             | Cause::HostSilent(_)

@@ -14,7 +14,6 @@ fn zombie_names_the_service_that_is_dead_now() {
     let ended = verdict(State::Dead, Cause::SessionEnded, 6);
     for (backup, db, expected) in [
         (failed, up, reported("backup")),
-        (failed, ended, reported("backup")),
         (up, ended, silent("db")),
         (up, failed, reported("db")),
     ] {
@@ -32,6 +31,35 @@ fn zombie_names_the_service_that_is_dead_now() {
         [Probe::Tcp, Probe::Http].map(|probe| cause_with_service(zombie, probe, [].into_iter())),
         [Cause::PortClosed, Cause::Failed(Failure::Elsewhere.into())]
     );
+}
+
+#[test]
+fn zombie_names_all_its_dead_services() {
+    let verdict = |state, cause, since: u64| Verdict::new(state, &cause, Moment(since * 1_000_000));
+    let silent = |since| verdict(State::Dead, Cause::SessionEnded, since);
+    let failed = |since| verdict(State::Dead, Cause::FailureReported("".into()), since);
+    let zombie = verdict(State::Zombie, Cause::ServiceSilent("".into()), 5);
+    let up = verdict(State::Up, Cause::Beats, 1);
+    for (services, expected) in [
+        (
+            [up, silent(9), silent(5)],
+            "the host lives, but no beats of logship and app arrive",
+        ),
+        (
+            [failed(5), failed(6), failed(7)],
+            "agent, app and logship reported failure",
+        ),
+        (
+            [up, failed(5), silent(9)],
+            "the host lives, but no beats of logship arrive; app reported failure",
+        ),
+    ] {
+        let services = services
+            .into_iter()
+            .zip(["agent", "app", "logship"].map(Arc::from));
+        let cause = cause_with_service(zombie, Probe::Heartprobe, services);
+        assert_eq!(cause.to_string(), expected);
+    }
 }
 
 #[test]

@@ -162,10 +162,18 @@ fn cause_with_services(facts: &Facts<'_>, decision: &Decision, total: u32) -> St
         .flat_map(|&host| facts.clocks.unannounced_services(host));
     let mut owed: BTreeSet<_> = owed.collect();
     let has_probe = owed.remove(ServiceFault::PROBE);
-    // The verdict on a host names only the first service that died there.
-    let is_telling = !decision.is_single()
-        || has_probe
-        || owed.len() == 1 && owed.iter().all(|name| cause.contains(name));
+    // The verdict on a host may begin with a service that had its own page.
+    let is_named_first = |name: &&str| {
+        let causes = decision
+            .hosts
+            .iter()
+            .map(|&host| facts.step.view.cause(host));
+        causes
+            .flatten()
+            .any(|cause| cause.dead_service() == Some(name))
+    };
+    let is_telling =
+        !decision.is_single() || has_probe || owed.len() == 1 && owed.iter().all(is_named_first);
     if owed.is_empty() || is_telling && decision.topic.service.is_some() {
         return cause;
     }
