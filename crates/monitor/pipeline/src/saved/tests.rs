@@ -218,7 +218,7 @@ async fn verdicts_survive_a_restart() {
 #[tokio::test]
 async fn changes_are_known_even_if_the_monitor_was_killed_before_it_saved() {
     let folder = tempfile::tempdir().unwrap();
-    let fleet = fleet(&["recovered", "critical", "dead"]);
+    let fleet = fleet(&["recovered", "critical", "dead", "late"]);
     let before = Run::new(&fleet);
     let dead = Verdict::new(State::Dead, &Cause::Missed(3), clock::monotonic());
     for target in 0..3 {
@@ -248,6 +248,7 @@ async fn changes_are_known_even_if_the_monitor_was_killed_before_it_saved() {
         event(1, "recovered", None, State::Up),
         event(3, "dead", Some("dead"), State::Up),
         event(4, "critical", None, State::Critical),
+        event(5, "late", Some("late"), State::Dead),
     ];
     let history = folder.path().join(history::FOLDER);
     fs::create_dir(&history).unwrap();
@@ -257,13 +258,16 @@ async fn changes_are_known_even_if_the_monitor_was_killed_before_it_saved() {
     let live = after.live();
     let hosts = [0, 1, 2].map(|target| live.published.verdicts.get(TargetIndex(target)).state());
     assert_eq!(hosts, [State::Pending, State::Pending, State::Dead]);
-    let services = [0, 1, 2].map(|service| {
+    let services = [0, 1, 2, 3].map(|service| {
         live.published
             .service_verdicts
             .get(ServiceIndex(service))
             .state()
     });
-    assert_eq!(services, [State::Dead, State::Dead, State::Pending]);
+    assert_eq!(
+        services,
+        [State::Dead, State::Dead, State::Pending, State::Dead]
+    );
 }
 
 #[tokio::test]

@@ -4,7 +4,7 @@
 mod names;
 
 use std::{
-    collections::HashMap,
+    collections::{HashMap, HashSet},
     io,
     path::{Path, PathBuf},
     sync::Arc,
@@ -27,6 +27,7 @@ use heartprobe_storage::{
     disk,
     file::{self, ReadError, SavedFile},
 };
+use heartprobe_time::Moment;
 use heartprobe_verdicts::{cause::Cause, verdict::State};
 use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize, Serializer};
@@ -97,7 +98,7 @@ impl SavedVerdicts {
         Some(saved)
     }
 
-    /// Forgets the verdicts that changed after they were saved. A monitor that was killed could not save them again, but its
+    /// Corrects the verdicts that changed after they were saved. A monitor that was killed could not save them again, but its
     /// history has every change.
     async fn add_history(&mut self, folder: PathBuf) {
         let time = self.time / 1_000_000..u64::MAX;
@@ -106,6 +107,7 @@ impl SavedVerdicts {
         // If it cannot be read, hosts that recovered keep their verdicts until they answer again.
         if let Ok(changes) = disk::with_timeout(find).await {
             self.forget_changed(&changes.events);
+            self.add_dead_services(&changes.events);
         }
     }
 
@@ -137,6 +139,48 @@ impl SavedVerdicts {
                 };
                 !has_changed(Subject::Service(id), *verdict)
             });
+        }
+    }
+
+    /// Adds the services that have died since. Their saved sessions would make them `up` again,
+    /// and return their hosts to the load balancer.
+    fn add_dead_services(&mut self, changes: &[PastEvent]) {
+        let mut seen = HashSet::new();
+        let newest = changes
+            .iter()
+            .filter(|change| seen.insert(change.subject()));
+        let mut positions: HashMap<_, _> = self
+            .targets
+            .iter()
+            .map(|target| target.id.clone())
+            .zip(0..)
+            .collect();
+        for change in newest.filter(|change| change.to == Some(State::Dead)) {
+            let Subject::Service(ServiceId {
+                target: id,
+                service,
+            }) = change.subject()
+            else {
+                continue;
+            };
+            let position = *positions.entry(id.clone()).or_insert_with(|| {
+                self.targets.push(SavedTarget {
+                    id,
+                    verdict: Verdict::default(),
+                    services: Vec::new(),
+                    matched: None,
+                });
+                self.targets.len() - 1
+            });
+            let services = &mut self.targets[position].services;
+            if services.iter().all(|(name, _)| **name != *service) {
+                let since = change
+                    .time
+                    .saturating_mul(1_000_000)
+                    .saturating_sub(self.offset);
+                let dead = Verdict::new(State::Dead, &Cause::SessionEnded, Moment(since));
+                services.push((service.to_string(), dead));
+            }
         }
     }
 
