@@ -124,6 +124,9 @@ impl CheckConfigArgs {
         for warning in fleet.shared_name_warnings() {
             stdout::line(format_args!("warning: {warning}"))?;
         }
+        for service in fleet.unwatched_services() {
+            stdout::line(format_args!("warning: {service}"))?;
+        }
         for problem in fleet.parent_problems().values() {
             stdout::line(format_args!("warning: {problem}"))?;
         }

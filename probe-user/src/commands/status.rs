@@ -356,6 +356,7 @@ fn other_notes(fleet: &FleetSummary, monitor: &str) -> impl Iterator<Item = Stri
     let limits = limits.filter_map(|note| note.as_str().map(str::to_owned));
     failures
         .chain(lists)
+        .chain(fleet.unwatched_services.iter().cloned())
         .chain(limits)
         .chain(notes)
         .chain(archive)

@@ -8,6 +8,7 @@ use probe_common::index::{ServiceIndex, TargetIndex};
 use super::{
     Fleet, Service, SharedAddresses, SharedNames, TargetId, name_search::NameIndex,
     namesakes::AmbiguousNames, numbers::Numbers, parents::ParentsOfClasses,
+    unwatched_services::UnwatchedService,
 };
 
 /// Returns the part of a key that a target has in common with its services.
@@ -29,6 +30,7 @@ pub struct Index {
     pub(super) names: NameIndex,
     pub(super) parents: ParentsOfClasses,
     pub(super) shared_names: OnceLock<Arc<SharedNames>>,
+    pub(super) unwatched_services: OnceLock<Vec<UnwatchedService>>,
     pub(super) shared_addresses: OnceLock<Arc<SharedAddresses>>,
 }
 

@@ -42,6 +42,7 @@ mod target;
 mod unknown_services;
 mod unnumbered;
 mod unread;
+mod unwatched_services;
 
 use std::{sync::Arc, time::Duration};
 
@@ -87,6 +88,7 @@ pub use self::{
     target::{Alias, Label, Name, Origin, Target},
     unknown_services::UnknownServices,
     unread::UnreadList,
+    unwatched_services::UnwatchedService,
 };
 
 /// All targets by their numbers, with their groups and classes.

@@ -125,6 +125,14 @@ fn log_ambiguous_names(old: &Fleet, fleet: &Fleet) {
     }
 }
 
+fn log_unwatched_services(old: &Fleet, fleet: &Fleet) {
+    for service in fleet.unwatched_services() {
+        if !old.unwatched_services().contains(service) {
+            tracing::warn!("{service}");
+        }
+    }
+}
+
 /// Returns this monitor's shard of the configured and discovered targets, and whether any discovery source has problems.
 fn first_fleet(
     config: &mut Config,
@@ -361,6 +369,7 @@ impl Daemon {
         self.discovery.report_unread(&old, &self.fleet);
         self.discovery.holders.follow(&self.fleet);
         log_ambiguous_names(&old, &self.fleet);
+        log_unwatched_services(&old, &self.fleet);
         self.router
             .update_receivers(&mut self.monitor, &self.fleet)?;
         if self.fleet.detail != old.detail {

@@ -51,6 +51,9 @@ pub struct FleetSummary {
     /// Why lists of targets could not be read, a sentence for each.
     #[serde(default)]
     pub failed_lists: Vec<String>,
+    /// A sentence for each service that a group declares, but that is watched in another group.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unwatched_services: Vec<String>,
     /// What times the replies, such as `timed by eBPF (TC) on eth0`.
     pub timing: Option<String>,
     /// All groups, in the order of the configuration.
@@ -246,6 +249,13 @@ async fn get_summary(
         );
         is_wanted.then(|| format!("targets of group {group}: {error}"))
     });
+    let unwatched = overview.fleet.unwatched_services().iter();
+    let unwatched = unwatched.filter(|service| {
+        filter
+            .group
+            .as_ref()
+            .is_none_or(|name| **name == *service.group)
+    });
     let incidents = exporter.live.incidents.current();
     let incidents = incidents
         .open
@@ -270,6 +280,7 @@ async fn get_summary(
         new_incidents,
         actions_held: exporter.live.maintenance.hold().is_held,
         failed_lists: failed_lists.collect(),
+        unwatched_services: unwatched.map(ToString::to_string).collect(),
         timing: timing(exporter),
         groups: groups.map(|(_, group)| group).collect(),
     }))
