@@ -9,7 +9,7 @@ use std::{
 use heartprobe_fleet::{Fleet, ParentState, Service, Target};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::{cause::Cause, verdict::State};
-use probe_common::index::{ServiceIndex, TargetIndex};
+use probe_common::index::{RowIndex, ServiceIndex, TargetIndex};
 
 use super::{
     events::{Events, Subject},
@@ -83,6 +83,15 @@ impl Live {
         match self.shared.get() {
             None => self.fleet.load_full(),
             Some(shared) => shared.judged.load().fleet.clone(),
+        }
+    }
+
+    /// Returns a number that rises when a target or service of the whole fleet begins or ceases to
+    /// flap. The end of flapping causes no event.
+    pub fn flapping_changes(&self) -> u64 {
+        match self.shared.get() {
+            None => self.published.flapping.changes(),
+            Some(shared) => shared.flapping.changes(),
         }
     }
 
@@ -244,6 +253,24 @@ impl Overview<'_> {
         keys.iter()
             .filter_map(|&key| self.fleet.find_key(key))
             .collect()
+    }
+
+    /// Returns the services that flap.
+    pub fn flapping_services(&self) -> Vec<(ServiceIndex, &Service)> {
+        let fleet = &self.fleet;
+        let Some((_, keys)) = &self.shared else {
+            let first = self.own.live.observed.sessions.row_index(ServiceIndex(0));
+            let service = |row: &RowIndex| {
+                let index = ServiceIndex(row.0.checked_sub(first.0)?);
+                Some((index, fleet.service(index)?))
+            };
+            return self.own.flapping.iter().filter_map(service).collect();
+        };
+        let find = |&key: &u64| {
+            let mut services = fleet.alike(key).flat_map(|host| fleet.services_of(host));
+            services.find(|(_, service)| fleet.service_key(service) == Some(key))
+        };
+        keys.iter().filter_map(find).collect()
     }
 
     /// Returns the targets of this monitor that some monitors reach and others do not.

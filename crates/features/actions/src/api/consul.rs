@@ -1,7 +1,7 @@
 //! The part of Consul's API that service discovery uses. Each group is a service.
 
 use std::{
-    collections::HashMap,
+    collections::{BTreeMap, HashMap},
     sync::{Arc, Mutex, PoisonError, Weak},
     time::Duration,
 };
@@ -34,7 +34,7 @@ use crate::{
 /// How long a blocking query waits for a change unless it says otherwise, and at most.
 const WAIT: Duration = Duration::from_mins(5);
 
-/// How often a blocking query polls for a new fleet: a new label or address causes no event.
+/// How often a blocking query polls for the changes that cause no event.
 const FLEET_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The data centre that Consul's clients are told.
@@ -52,14 +52,15 @@ struct Catalog {
 }
 
 impl Catalog {
-    /// Returns a number that rises with each new fleet.
+    /// Returns a number that rises with each change that causes no event: a new fleet, or the end
+    /// of flapping.
     fn generation(&self) -> u64 {
         let mut seen = self.fleet.lock().unwrap_or_else(PoisonError::into_inner);
         let fleet = Arc::downgrade(&self.live.whole_fleet());
         if !seen.0.ptr_eq(&fleet) {
             *seen = (fleet, seen.1 + 1);
         }
-        seen.1
+        seen.1 + self.live.flapping_changes()
     }
 
     /// Returns a number that also rises with each event. Read it before the data that it stands for.
@@ -72,6 +73,7 @@ pub(crate) fn router(live: Arc<Live>) -> Router {
     let fleet = Mutex::default();
     Router::new()
         .route("/v1/health/service/{group}", get(health))
+        .route("/v1/health/state/{state}", get(checks))
         .route("/v1/catalog/service/{group}", get(instances))
         .route("/v1/catalog/services", get(groups))
         .route("/v1/agent/self", get(own))
@@ -88,20 +90,64 @@ async fn health(
     let passing = query.get(PASSING).map(|value| value.to_ascii_lowercase());
     let is_filtered = passing.is_some_and(|value| !matches!(&*value, "0" | "f" | "false"));
     search(catalog, group, move |overview, group| {
-        let readings: Vec<_> = members(overview, group).collect();
-        let failing = readings
-            .iter()
-            .filter(|reading| status(reading).1 != PASSING);
-        // Clients filter by the status themselves, so a target that stays in has to pass.
-        let all_pass = failing.count() > ActionLimits::default().limit(readings.len());
-        let entries = readings.iter().filter_map(|reading| {
-            let status = if all_pass { PASSING } else { status(reading).1 };
-            let instance = || Instance::new(&overview.fleet, reading.target);
-            (!is_filtered || status == PASSING).then(|| instance().health_entry(reading, status))
-        });
+        let entries =
+            with_status(members(overview, group).collect()).filter_map(|(reading, status)| {
+                let instance = || Instance::new(&overview.fleet, reading.target);
+                (!is_filtered || status == PASSING)
+                    .then(|| instance().health_entry(&reading, status))
+            });
         entries.collect()
     })
     .await
+}
+
+/// The checks of all targets that have a status, or `any`. Traefik watches this list, and asks for
+/// the groups again when it changes.
+async fn checks(
+    Shared(catalog): Shared<Arc<Catalog>>,
+    Path(wanted): Path<String>,
+    Query(query): Query<Parameters>,
+) -> Response {
+    wait_for_change(&catalog, &query, |_| true).await;
+    in_background(move || {
+        let (index, overview) = (catalog.index(), catalog.live.overview());
+        let mut groups = BTreeMap::<_, Vec<_>>::new();
+        for (host, target) in overview.fleet.iter() {
+            let group = overview.fleet.class_of(target).group;
+            groups
+                .entry(group)
+                .or_default()
+                .extend(overview.target(host));
+        }
+        let checks = groups.into_values().flat_map(with_status);
+        let checks = checks.filter(|(_, status)| wanted == "any" || wanted == *status);
+        // The values of a whole fleet would take many times the memory of their text.
+        let mut body = String::from("[");
+        for (reading, status) in checks {
+            let check = Instance::new(&overview.fleet, reading.target).check(&reading, status);
+            let comma = if body.len() > 1 { "," } else { "" };
+            body.extend([comma, &check.to_string()]);
+        }
+        with_index(index, body + "]")
+    })
+    .await
+}
+
+/// Gives each target of one group its status. Clients filter by the status themselves, so all have
+/// to pass if too many fail.
+fn with_status(
+    group: Vec<SubjectReading<'_>>,
+) -> impl Iterator<Item = (SubjectReading<'_>, &'static str)> {
+    let failing = group.iter().filter(|reading| status(reading).1 != PASSING);
+    let all_pass = failing.count() > ActionLimits::default().limit(group.len());
+    group.into_iter().map(move |reading| {
+        let status = if all_pass {
+            PASSING
+        } else {
+            status(&reading).1
+        };
+        (reading, status)
+    })
 }
 
 /// All targets of a group, whatever their health.
@@ -129,7 +175,7 @@ async fn groups(
     let fleet = catalog.live.whole_fleet();
     let groups = fleet.groups.iter().filter(|group| !group.gone);
     let groups = groups.map(|group| (group.name.to_string(), json!([])));
-    with_index(index, &Value::Object(groups.collect()))
+    with_index(index, Value::Object(groups.collect()).to_string())
 }
 
 async fn own() -> Response {
@@ -138,20 +184,26 @@ async fn own() -> Response {
     )
 }
 
-/// Answers on another thread: going through a large fleet takes a while.
+/// Answers with a list about one group.
 async fn search(
     catalog: Arc<Catalog>,
     group: String,
     list: impl FnOnce(&Overview<'_>, &str) -> Value + Send + 'static,
 ) -> Response {
-    let found = threads::run_at_low_priority(&threads::SEARCHES, move || {
+    in_background(move || {
         let (index, overview) = (catalog.index(), catalog.live.overview());
         match overview.fleet.unread_list_of(&group) {
             // After an error clients keep the instances that they know.
             Some(list) => (StatusCode::SERVICE_UNAVAILABLE, format!("{list}\n")).into_response(),
-            None => with_index(index, &list(&overview, &group)),
+            None => with_index(index, list(&overview, &group).to_string()),
         }
-    });
+    })
+    .await
+}
+
+/// Answers on another thread: going through a large fleet takes a while.
+async fn in_background(answer: impl FnOnce() -> Response + Send + 'static) -> Response {
+    let found = threads::run_at_low_priority(&threads::SEARCHES, answer);
     found.await.unwrap_or_else(|error| {
         (StatusCode::SERVICE_UNAVAILABLE, format!("{error}\n")).into_response()
     })
@@ -207,15 +259,19 @@ impl Instance {
         json!({
             "Node": {"ID": "", "Node": node, "Address": address, "Datacenter": DATA_CENTRE, "TaggedAddresses": {}, "Meta": {}},
             "Service": {"ID": id, "Service": service, "Tags": [], "Address": address, "Port": port, "Meta": labels},
-            "Checks": [{
-                "Node": node,
-                "CheckID": "heartprobe",
-                "Name": "heartprobe",
-                "Status": status,
-                "Output": format!("{}: {}", reading.verdict.state().name(), reading.cause),
-                "ServiceID": id,
-                "ServiceName": service,
-            }],
+            "Checks": [self.check(reading, status)],
+        })
+    }
+
+    fn check(&self, reading: &SubjectReading<'_>, status: &str) -> Value {
+        json!({
+            "Node": self.node,
+            "CheckID": "heartprobe",
+            "Name": "heartprobe",
+            "Status": status,
+            "Output": format!("{}: {}", reading.verdict.state().name(), reading.cause),
+            "ServiceID": self.id,
+            "ServiceName": self.service,
         })
     }
 
@@ -237,17 +293,18 @@ impl Instance {
     }
 }
 
-fn with_index(index: u64, body: &Value) -> Response {
-    // Client libraries parse all three headers.
+fn with_index(index: u64, json: String) -> Response {
+    // Client libraries parse all three of Consul's headers.
     let headers = [
+        ("content-type", "application/json".to_owned()),
         ("x-consul-index", index.to_string()),
         ("x-consul-knownleader", "true".to_owned()),
         ("x-consul-lastcontact", "0".to_owned()),
     ];
-    (headers, as_json(body)).into_response()
+    (headers, json).into_response()
 }
 
-/// Waits for a new fleet or a change in a group after the `index` of the query, for as long as its `wait` says.
+/// Waits for a new [generation](Catalog::generation) or a change in a group after the `index` of the query, for as long as its `wait` says.
 async fn wait_for_change(catalog: &Catalog, query: &Parameters, concerns: impl Fn(&str) -> bool) {
     let mut changes = catalog.live.whole_events().subscribe();
     let generation = catalog.generation();

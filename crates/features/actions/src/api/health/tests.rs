@@ -1,4 +1,5 @@
 use heartprobe_web::testing::{Server, groups};
+use probe_common::index::RowIndex;
 
 #[test]
 fn host_works_only_if_it_does_in_each_group() {
@@ -20,5 +21,24 @@ fn host_works_only_if_it_does_in_each_group() {
             "{name}"
         );
     }
+    server.stop();
+}
+
+#[test]
+fn consul_index_rises_when_flapping_ends() {
+    let exporter = groups();
+    let live = exporter.live.clone();
+    let routes = super::router(live.clone()).with_state(());
+    let mut server = Server::with_routes(exporter, routes.into());
+    let index = |is_flapping| {
+        live.published.flapping.set(RowIndex(0), is_flapping);
+        let answer = server.get("/v1/health/service/web");
+        let mut headers = answer.headers.lines();
+        let index = headers.find_map(|line| line.strip_prefix("x-consul-index: "));
+        index.unwrap().parse::<u64>().unwrap()
+    };
+    let flapping = index(true);
+    assert_eq!(index(true), flapping);
+    assert!(index(false) > flapping);
     server.stop();
 }
