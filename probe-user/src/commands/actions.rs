@@ -248,7 +248,12 @@ impl TestArgs {
             (ActionPhase::Start, State::Up.into(), wrong)
         };
         let id = fleet.id_of(target);
-        let subject = match rule.scope.services.first() {
+        let subject = match rule
+            .scope
+            .services
+            .first()
+            .filter(|_| rule.is_about_services())
+        {
             None => Subject::Target(id),
             Some(service) => Subject::Service(ServiceId {
                 target: id,

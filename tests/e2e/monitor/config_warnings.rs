@@ -2,7 +2,11 @@
 
 use std::fs;
 
-use heartprobe_tests::daemon::{folder, heartprobe};
+use heartprobe_tests::{
+    daemon::{Daemon, folder, heartprobe},
+    net::Net,
+    require_root,
+};
 
 /// Returns all that `check-config` prints for a fleet with these further keys.
 fn check(keys: &str) -> String {
@@ -53,4 +57,45 @@ fn cluster_of_two_monitors() {
         let warning = "warning: cluster.monitors: two monitors give no redundancy";
         assert_eq!(said.contains(warning), warns, "{said}");
     }
+}
+
+#[test]
+fn rule_for_a_service_that_no_host_has() {
+    let said = check("actions: [{name: a, services: [ap], agent_check: {listen: '127.0.0.1:9'}}]");
+    let warning = "warning: action a: none of its hosts has the service ap";
+    assert!(said.contains(warning), "{said}");
+}
+
+#[test]
+fn service_that_two_discovered_groups_declare() {
+    require_root!();
+    let (net, folder) = (Net::new(), folder());
+    let list = folder.path().join("hosts.json");
+    fs::write(&list, r#"[{"targets": ["198.19.0.1", "198.19.0.2"]}]"#).unwrap();
+    let source = format!("file_sd_configs: [{{files: [{}]}}]", list.display());
+    let config = |services: &str| {
+        format!(
+            "groups: [{{name: all, services: [{services}], {source}}}, {{name: web, services: [app], {source}}}]"
+        )
+    };
+    let file = folder.path().join("heartprobe.yml");
+    let daemon = Daemon::run_in(folder, &net.monitor, &config("agent, app"));
+    let warning = "group web gets no verdict of the service app on the hosts that group all lists";
+    daemon.logged_once(warning);
+    let warns = |arguments: &[&str]| {
+        let output = net
+            .monitor
+            .enter(|| heartprobe().args(arguments).output())
+            .unwrap();
+        assert!(
+            arguments == ["status"] || output.status.success(),
+            "{output:?}"
+        );
+        String::from_utf8_lossy(&output.stdout).contains(warning)
+    };
+    let check = ["check-config", "--config.file", file.to_str().unwrap()];
+    assert!(warns(&check) && warns(&["status"]));
+    daemon.configure(&config("agent"));
+    daemon.reload_and_wait();
+    assert!(!warns(&check) && !warns(&["status"]));
 }

@@ -19,7 +19,7 @@ use heartprobe_tests::{
     http,
     net::Net,
     peer::Host,
-    process::{Process, poll},
+    process::{Process, eventually, poll},
     require_root,
     service::Service,
 };
@@ -217,6 +217,32 @@ fn haproxy_agent_check_selects_healthy_servers() {
 }
 
 #[test]
+fn mistyped_agent_send_is_logged() {
+    require_root!("haproxy");
+    let (net, folder) = (Net::new(), folder());
+    let daemon = Daemon::run(
+        &net.monitor,
+        &config("agent_check: {listen: '127.0.0.1:9863'}"),
+    );
+    daemon.until_logged("listening on 127.0.0.1:9863");
+    let check = "agent-check agent-addr 127.0.0.1 agent-port 9863 agent-inter 200ms";
+    for (send, warning) in [
+        (
+            r#""web6\n""#,
+            r#"127.0.0.1 asked for "web6", which is no target"#,
+        ),
+        (
+            r"'web5\n'",
+            r#"127.0.0.1 sent "web5\\n" without a line end"#,
+        ),
+    ] {
+        let _haproxy = haproxy(&net, folder.path(), &format!("{check} agent-send {send}"));
+        assert!(daemon.until_logged(warning).contains("agent-send"));
+    }
+    assert_eq!(daemon.log().matches("is never drained").count(), 2);
+}
+
+#[test]
 fn haproxy_runtime_api_selects_healthy_servers() {
     require_root!("haproxy");
     requests_go_only_where_they_are_served(
@@ -340,6 +366,33 @@ fn removed_rule_leaves_no_host_out_of_its_file() {
 }
 
 #[test]
+fn zombie_stays_out_of_the_file_through_a_kill_and_a_rename() {
+    require_root!();
+    let (net, folder) = (Net::new(), folder());
+    let file = folder.path().join("up.conf");
+    let mut machines = HOSTS.map(|host| Machine::start(&net, host));
+    let action = format!(
+        "file: {{path: {}, template: nginx, values: {{port: 80}}}}",
+        file.display()
+    );
+    let config = config(&format!("services: [web], {action}")).replace("500ms", "4s");
+    let daemon = Daemon::run_in(folder, &net.monitor, &config);
+    let has = |text: &str| fs::read_to_string(&file).is_ok_and(|file| file.contains(text));
+    let (serves, within) = (format!("{}:80;", HOSTS[0]), Duration::from_secs(30));
+    assert!(eventually(within, || has(&serves)), "{}", daemon.log());
+    machines[0].beats = None;
+    assert!(eventually(within, || !has(&serves)), "{}", daemon.log());
+
+    let returns = || eventually(Duration::from_secs(6), || has(&serves));
+    let daemon = daemon.restart(Signal::KILL);
+    assert!(!returns(), "{}", daemon.log());
+    daemon.reload(&config.replace("name: web", "name: shop"));
+    assert!(!returns() && has("shop"), "{}", daemon.log());
+    machines[0].beats = Some(Service::of(HOSTS[0], "web").start(&net.fleet));
+    assert!(eventually(within, || has(&serves)), "{}", daemon.log());
+}
+
+#[test]
 fn ask_fails_open_only_on_request() {
     require_root!();
     let net = Net::new();
@@ -405,6 +458,9 @@ groups: [{{name: web, labels: {{port: '{port}'}}, targets: [{}]}}]",
     assert!(later > index);
     assert_eq!(ports, [81; 3]);
 
+    let all_checks = |query: &str| get(&format!("/v1/health/state/{query}"), "/Status");
+    let (index, before) = all_checks("any");
+    assert_eq!(before, ["passing"; 3]);
     let statuses = |query: &str| {
         get(
             &format!("/v1/health/service/web{query}"),
@@ -415,6 +471,10 @@ groups: [{{name: web, labels: {{port: '{port}'}}, targets: [{}]}}]",
     hosts[0].now(silent());
     daemon.until_state(HOSTS[0], State::Dead);
     assert_eq!(statuses("?passing"), ["passing"; 2]);
+    let (later, after) = all_checks(&format!("any?index={index}"));
+    assert!(later > index);
+    assert_eq!(after, ["critical", "passing", "passing"]);
+    assert_eq!(all_checks("critical").1, ["critical"]);
     assert_eq!(
         statuses("?passing=false"),
         ["critical", "passing", "passing"]

@@ -101,7 +101,7 @@ fn read_rule(
     }
     let dry_run = keys.dry_run.switch().unwrap_or(false);
     let sends_output = keys.output.switch().unwrap_or(false);
-    let action = kinds::read(field, &scope)?;
+    let action = kinds::read(field)?;
     Some(ActionRule {
         trigger: trigger::read(field, &keys, &action),
         name: name?,

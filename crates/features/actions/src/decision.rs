@@ -7,19 +7,24 @@
 //! | --- | --- |
 //! | [`permission`] | Is this monitor fit, and is it the one that acts? |
 //! | [`coverage`] | Which hosts does the rule select? |
-//! | [`announcements`] | Which verdict does a load balancer get during an announced restart? |
+//! | [`announcements`] | Which verdict does the rule see, given its services and any announced restart? |
 //! | [`observation`], [`parent_returns`] | How fresh is a verdict, and what has just changed? |
-//! | [`selection`] | Which hosts fit within `for`, `at_most` and `per_minute`? |
+//! | [`drain`], [`standing`] | Which hosts are out of a load balancer? |
+//! | [`selection`] | Which hosts get a command or a webhook? |
+//! | [`limits`] | What do `at_most` and `per_minute` allow? |
 //! | [`handover`] | Which incidents have taken over the hosts of another? |
 //! | [`notices`] | Which message about an incident is due? |
 
 pub mod announcements;
 pub mod conditions;
 pub mod coverage;
+pub mod drain;
 pub mod handover;
 pub mod incident_orders;
+pub mod limits;
 pub mod notices;
 pub mod observation;
 pub mod parent_returns;
 pub mod permission;
 pub mod selection;
+pub mod standing;

@@ -44,7 +44,7 @@ use crate::{
         permission::{Fitness, Mandate, Permission},
     },
     director::runner::{Origins, RuleRunner},
-    kinds::{haproxy::ServerStates, kind::ServerContext},
+    kinds::{haproxy::ServerStates, kind::ServerContext, rule_targets::RuleTargets},
     metrics::{ActionMetrics, SuspendReason},
     orders::{
         pace::Pace,
@@ -209,7 +209,7 @@ impl Director {
             let mut rules = rules.iter().filter(|rule| !rule.dry_run);
             rules.any(|rule| matches!(&rule.action, Action::File(file) if file.path == path))
         };
-        let overview = self.options.live.overview();
+        let (overview, mut replaced) = (self.options.live.overview(), HashMap::new());
         self.runners.retain_mut(|runner| {
             if !runner.is_retired && is_kept(runner) {
                 return true;
@@ -222,6 +222,7 @@ impl Director {
                 return true;
             }
             self.metrics.remove(&runner.rule.name);
+            replaced.insert(runner.rule.name.clone(), runner.verdicts.targets());
             // A later rule of this name starts without them.
             self.storage.write_orders(runner.rule.name.clone(), &[]);
             if runner.leads {
@@ -235,7 +236,7 @@ impl Director {
             let mut runners = self.runners.iter_mut();
             match runners.find(|runner| !runner.is_retired && runner.may_follow(rule)) {
                 Some(runner) => runner.follow(rule.clone(), now),
-                None => self.add(rule),
+                None => self.add(rule, replaced.remove(&rule.name).flatten()),
             }
         }
         self.paces.retain(|receiver, pace| {
@@ -246,8 +247,9 @@ impl Director {
         self.last_poll = (0, Moment(0));
     }
 
-    /// Starts a rule, with what it did before a restart of the monitor.
-    fn add(&mut self, rule: &Arc<ActionRule>) {
+    /// Starts a rule, with what it did before a restart of the monitor. `last` is the result of the
+    /// rule that it replaces.
+    fn add(&mut self, rule: &Arc<ActionRule>, last: Option<Arc<RuleTargets>>) {
         let known = if rule.action.takes_orders() {
             &self.shared_orders
         } else {
@@ -264,6 +266,9 @@ impl Director {
         self.metrics.add(&rule.name);
         self.last_runner_number += 1;
         let mut runner = RuleRunner::new(self.last_runner_number, rule.clone(), known.clone());
+        if let Some(last) = last {
+            runner.verdicts.succeed(last);
+        }
         let context = ServerContext {
             rule: rule.clone(),
             live: self.options.live.clone(),
@@ -389,7 +394,11 @@ impl Director {
             };
             self.metrics.count(&rule.name, "dropped", dropped);
             self.metrics.show(&rule.name, runner.figures(overview));
-            has_new_start |= runner.orders.take_new_start() && runner.server.is_none();
+            if runner.orders.take_new_start() {
+                // After a kill, the monitor must remember which hosts it has drained.
+                save(runner, &self.storage);
+                has_new_start |= runner.server.is_none();
+            }
         }
         self.show_limits();
         // After a kill, the monitor could not end an action that it does not remember.

@@ -12,7 +12,7 @@
 //! | `director` | Which thread drives the rules, and hands values between these parts? |
 //! | `api` | What can other programs ask, or hold, by HTTP? |
 //!
-//! [`Selection`] and [`Orders`] are pure: they do no I/O and have no clock. The director has its
+//! The modules of `decision` and [`Orders`] are pure: they do no I/O and have no clock. The director has its
 //! own thread and delivers orders in tasks, so that nothing here can delay a ping or a verdict.
 
 #![forbid(unsafe_code)]
@@ -37,8 +37,8 @@ pub use self::{
     config::ActionSettings,
     decision::{
         coverage::{Coverage, Scope},
+        limits::ActionLimits,
         notices::incident_event,
-        selection::{ActionLimits, Selection},
     },
     error::ActionError,
     feature::Actions,
@@ -88,6 +88,14 @@ pub struct ActionRule {
     pub repeat: Option<Duration>,
     /// What it does.
     pub action: Action,
+}
+
+impl ActionRule {
+    /// Returns whether it acts on services. With `agent_check`, `dns` and `file`, the key `services`
+    /// only says which services decide about a host.
+    pub fn is_about_services(&self) -> bool {
+        !self.scope.services.is_empty() && self.action.takes_orders()
+    }
 }
 
 /// What a rule reacts to.

@@ -1,6 +1,10 @@
 //! When one rule starts and ends its action.
 
+mod histories;
+mod named_services;
+mod pool;
 mod serving;
+mod small_groups;
 
 use std::time::SystemTime;
 
@@ -28,7 +32,7 @@ const INTERVAL: u64 = 100;
 const WAIT: u64 = 2_000;
 
 /// The part of a monitor that acts.
-struct Actor {
+pub struct Actor {
     live: Live,
     runner: RuleRunner,
     observation: Observation,
@@ -184,8 +188,7 @@ fn flapping_host_returns_to_service_when_settled() {
         actor.live.published.flapping.set(RowIndex(0), is_flapping);
         let now = Moment(now * MS);
         actor.poll(now);
-        let rule_targets = actor.runner.rule_targets.load_full();
-        !rule_targets.unwrap().active.is_empty()
+        !actor.runner.verdicts.active().is_empty()
     };
     assert!(!is_acted_on(State::Up, true, 1), "it is up");
     assert!(!is_acted_on(State::Dead, true, 2));
@@ -203,11 +206,10 @@ fn flapping_hosts_keep_their_places_when_an_outage_ends() {
     let mut active = |verdicts, now| {
         actor.observe(verdicts, now);
         actor.poll(Moment(now * MS));
-        let rule_targets = actor.runner.rule_targets.load_full();
         for host in (0..HOSTS as u32).map(RowIndex) {
             actor.live.published.flapping.set(host, true);
         }
-        rule_targets.unwrap().active.clone()
+        actor.runner.verdicts.active().clone()
     };
     active(verdicts, 1);
     let first = active(verdicts, 1 + WAIT);
@@ -239,7 +241,7 @@ fn target_that_is_no_longer_judged_returns_to_service() {
         actor.live.fleet.store(fleet.into());
         let now = Moment(now * MS);
         actor.poll(now);
-        let active = &actor.runner.rule_targets.load_full().unwrap().active;
+        let active = actor.runner.verdicts.active();
         assert_eq!(active.is_empty(), !is_acted_on, "{state:?} {pinged}");
     }
 }

@@ -3,10 +3,7 @@
 mod programs;
 mod triggers;
 
-use std::{
-    collections::BTreeSet,
-    fmt::{self, Write as _},
-};
+use std::fmt::{self, Write as _};
 
 use heartprobe_fleet::Fleet;
 use heartprobe_values::{
@@ -15,7 +12,7 @@ use heartprobe_values::{
 };
 use heartprobe_verdicts::verdict::State;
 
-use crate::{Action, ActionRules, Coverage, Trigger};
+use crate::{Action, ActionRule, ActionRules, Coverage, Trigger, kinds::rule_targets::RuleTargets};
 
 /// Targets that are named of each action.
 const NAMED: usize = 3;
@@ -34,7 +31,7 @@ impl fmt::Display for ActionReport<'_> {
         let mut rows = vec![headings.map(str::to_owned)];
         let mut warnings = String::new();
         for rule in self.rules.iter() {
-            let coverage = Coverage::of(&rule.scope, self.fleet);
+            let coverage = Coverage::of(rule, self.fleet);
             let limits = coverage
                 .groups
                 .values()
@@ -67,12 +64,20 @@ impl fmt::Display for ActionReport<'_> {
                 .collect();
             alone.sort_unstable();
             if let Action::File(file) = &rule.action
-                && let Err(error) = file.render(rule, self.fleet, &BTreeSet::new(), |_| State::Up)
+                && let Err(error) =
+                    file.render(rule, self.fleet, &RuleTargets::default(), |_| State::Up)
             {
                 writeln!(warnings, "warning: action {}: {error}", rule.name)?;
             }
             for missing in programs::missing(&rule.action) {
                 writeln!(warnings, "warning: action {}: {missing}", rule.name)?;
+            }
+            for service in self.missing_services(rule, &coverage) {
+                writeln!(
+                    warnings,
+                    "warning: action {}: none of its hosts has the service {service}; check the name, or add it to the group's services",
+                    rule.name
+                )?;
             }
             if coverage.groups.is_empty() {
                 writeln!(warnings, "warning: action {} covers no target", rule.name)?;
@@ -95,6 +100,17 @@ impl fmt::Display for ActionReport<'_> {
 }
 
 impl ActionReport<'_> {
+    /// Returns the services that should decide about the rule's hosts, but that none of them has.
+    fn missing_services<'a>(&self, rule: &'a ActionRule, coverage: &Coverage) -> Vec<&'a str> {
+        let is_missing = |name: &&str| {
+            let hosts = coverage.targets.iter();
+            let mut services = hosts.flat_map(|&host| self.fleet.services_of(host));
+            !coverage.targets.is_empty() && services.all(|(_, service)| *service.name != **name)
+        };
+        let names = rule.scope.services.iter().map(|name| &**name);
+        names.filter(is_missing).collect()
+    }
+
     /// Returns how many targets or services there are, with the first names.
     fn covered(&self, coverage: &Coverage) -> String {
         let targets = coverage

@@ -7,31 +7,24 @@ use heartprobe_yaml::{Field, keys};
 use hickory_resolver::proto::rr::Name;
 
 use super::webhook;
-use crate::{Action, ActionCommand, AgentCheck, DnsZone, Haproxy, RenderedFile, Scope, Template};
+use crate::{Action, ActionCommand, AgentCheck, DnsZone, Haproxy, RenderedFile, Template};
 
 /// Reads the value of the key that names a kind of action.
 type Reader = fn(&Field<'_>) -> Option<Action>;
 
-/// The key of each kind of action, whether it can act on services, and its reader.
-const KINDS: [(&str, Subjects, Reader); 6] = [
-    ("agent_check", Subjects::Targets, read_agent_check),
-    ("dns", Subjects::Targets, read_dns),
-    ("haproxy", Subjects::Any, read_haproxy),
-    ("file", Subjects::Targets, read_file),
-    ("command", Subjects::Any, read_command),
-    ("webhook", Subjects::Any, webhook::read),
+/// The key of each kind of action, and its reader.
+const KINDS: [(&str, Reader); 6] = [
+    ("agent_check", read_agent_check),
+    ("dns", read_dns),
+    ("haproxy", read_haproxy),
+    ("file", read_file),
+    ("command", read_command),
+    ("webhook", webhook::read),
 ];
-
-/// What a kind of action can act on.
-#[derive(Clone, Copy, PartialEq)]
-enum Subjects {
-    Targets,
-    Any,
-}
 
 /// Returns the keys that say what an action does. A rule has one of them.
 pub(super) fn keys() -> [&'static str; KINDS.len()] {
-    KINDS.map(|(key, ..)| key)
+    KINDS.map(|(key, _)| key)
 }
 
 /// The largest file with a template.
@@ -74,25 +67,19 @@ const OVERLOADED_WEIGHT: u8 = 50;
 const SERVER: &str = "{{ group }}/{{ target }}";
 
 /// Reads the action of a rule.
-pub(super) fn read(rule: &Field<'_>, scope: &Scope) -> Option<Action> {
-    let mut given = KINDS.iter().filter(|(key, ..)| rule.key(key).is_given());
-    let Some(&(kind, subjects, read)) = given.next() else {
+pub(super) fn read(rule: &Field<'_>) -> Option<Action> {
+    let mut given = KINDS.iter().filter(|(key, _)| rule.key(key).is_given());
+    let Some(&(kind, read)) = given.next() else {
         return rule.refuse(format!(
             "missing; an action needs one of {}",
             keys().join(", ")
         ));
     };
-    if let Some((other, ..)) = given.next() {
+    if let Some((other, _)) = given.next() {
         let what = format!("there is {kind} already; write an action of its own for {other}");
         rule.key(other).report(what);
     }
-    let field = rule.key(kind);
-    if !scope.services.is_empty() && subjects == Subjects::Targets {
-        field.report(
-            "is about targets; a target whose service is dead is a zombie, so remove services",
-        );
-    }
-    read(&field)
+    read(&rule.key(kind))
 }
 
 fn read_agent_check(field: &Field<'_>) -> Option<Action> {

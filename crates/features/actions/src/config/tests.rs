@@ -66,10 +66,6 @@ fn every_mistake_is_reported() {
             "would never act",
         ),
         (
-            &format!("name: a, {agent}, services: [db]"),
-            "remove services",
-        ),
-        (
             &format!("name: a, {agent}, haproxy: {{socket: /a}}"),
             "there is agent_check already",
         ),
@@ -144,7 +140,10 @@ fn templates_produce_valid_input() {
         let rule = config.features.get::<ActionSettings>().rules[0].clone();
         let fleet = config.take_fleet(|_| None);
         let (_, target) = fleet.iter().next().unwrap();
-        let out = BTreeSet::from([Subject::Target(fleet.id_of(target))]);
+        let out = crate::kinds::rule_targets::RuleTargets {
+            active: BTreeSet::from([Subject::Target(fleet.id_of(target))]),
+            ..Default::default()
+        };
         let Action::File(file) = &rule.action else {
             panic!("{rule:?}");
         };

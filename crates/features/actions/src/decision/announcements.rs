@@ -1,3 +1,5 @@
+//! The verdicts as one rule sees them. If the rule names services, the others count for nothing.
+//!
 //! An announced restart delays pages and commands, but never a load balancer. The verdicts stay
 //! `up` or `critical` during such a restart, so rules that steer traffic derive the verdicts that
 //! would hold without the announcement.
@@ -32,70 +34,131 @@ pub struct RuleVerdicts<'a> {
 }
 
 impl<'a> RuleVerdicts<'a> {
-    pub fn of_host(self, host: TargetIndex) -> Verdict {
-        self.derive_host(host, self.overview.verdict(host))
-    }
-
-    /// For a caller that compares both verdicts: the `published` one can change between two reads.
-    pub fn derive_host(self, host: TargetIndex, published: Verdict) -> Verdict {
-        self.choose(published, |verdict| {
+    /// Returns the verdict on a host, first with and then without regard to an announced restart.
+    pub fn of_host(self, host: TargetIndex) -> [Verdict; 2] {
+        self.choose(self.by_named_services(host), |verdict| {
             let state = match verdict.state() {
                 State::Up | State::Overloaded => State::Zombie,
                 State::Critical if !is_known_alive(verdict) => State::Dead,
                 _ => return None,
             };
-            let services = self.overview.fleet.services_of(host);
+            let services = self.services_of(host);
             let ends = services.filter_map(|(service, _)| self.session_end(service));
             let since = ends.chain(self.death_by_probe(host, verdict)).min()?;
             Some((state, since))
         })
     }
 
-    pub fn of_service(self, service: ServiceIndex) -> Verdict {
-        self.derive_service(service, self.overview.service_verdict(service))
+    /// Returns the same for a service. For a rule that lists `zombie` but not `dead`, the dead
+    /// service of a zombie is a zombie too.
+    pub fn of_service(self, index: ServiceIndex) -> [Verdict; 2] {
+        let mut verdict = self.overview.service_verdict(index);
+        if verdict.state() == State::Dead
+            && !self.rule.lists(State::Dead)
+            && self.rule.lists(State::Zombie)
+            && let Some(service) = self.overview.fleet.service(index)
+            && self.overview.verdict(service.target).state() == State::Zombie
+        {
+            verdict = Verdict::new(State::Zombie, &verdict.bare_cause(), verdict.since());
+        }
+        self.choose(verdict, |_| Some((State::Dead, self.session_end(index)?)))
     }
 
-    pub fn derive_service(self, service: ServiceIndex, published: Verdict) -> Verdict {
-        self.choose(published, |_| {
-            Some((State::Dead, self.session_end(service)?))
-        })
+    /// Returns the verdict that a host would have with only the services that the rule names.
+    fn by_named_services(self, host: TargetIndex) -> Verdict {
+        let published = self.overview.verdict(host);
+        if self.rule.scope.services.is_empty() {
+            return published;
+        }
+        let first_in = |state| {
+            let verdicts = self.services_of(host);
+            let verdicts = verdicts.map(|(index, _)| self.overview.service_verdict(index));
+            verdicts
+                .filter(|verdict| verdict.state() == state)
+                .map(Verdict::since)
+                .min()
+        };
+        let overdue = first_in(State::Critical).filter(|_| self.rule.lists(State::Critical));
+        let (state, since) = match (first_in(State::Dead), overdue, published.state()) {
+            (_, _, State::Dead | State::Unknown | State::Pending) => return published,
+            (Some(since), ..) if self.is_alive(host) => (State::Zombie, since),
+            (Some(since), ..) => (State::Dead, since),
+            (_, _, State::Critical) => return published,
+            (_, Some(since), _) => (State::Critical, since),
+            (_, _, State::Zombie) => (State::Up, published.since()),
+            _ => return published,
+        };
+        Verdict::new(state, &Cause::NoResult, since)
     }
 
     /// Returns what is known of a subject; `None` if it is not configured.
     pub fn find(self, subject: &Subject) -> Option<SubjectReading<'a>> {
         let mut known = self.overview.find(subject)?;
-        let verdict = match subject {
+        [_, known.verdict] = match subject {
             Subject::Target(_) => self.of_host(known.index),
             Subject::Service(id) => {
                 let mut services = self.overview.fleet.services_of(known.index);
-                self.of_service(services.find(|(_, own)| own.name == id.service)?.0)
+                self.of_service(services.find(|(_, service)| service.name == id.service)?.0)
             }
         };
-        if verdict.bare_cause() == Cause::RestartAnnounced {
-            (known.verdict, known.cause) = (verdict, Cause::RestartAnnounced);
+        if known.verdict.bare_cause() == Cause::RestartAnnounced {
+            known.cause = Cause::RestartAnnounced;
         }
         Some(known)
     }
 
+    /// Returns the services of a host that count for the rule.
+    pub fn services_of(
+        self,
+        host: TargetIndex,
+    ) -> impl Iterator<Item = (ServiceIndex, &'a Service)> {
+        let services = self.overview.fleet.services_of(host);
+        services.filter(move |(_, service)| self.rule.scope.has_service(service))
+    }
+
+    pub fn is_alive(self, host: TargetIndex) -> bool {
+        let verdict = self.overview.verdict(host);
+        matches!(
+            verdict.state(),
+            State::Up | State::Overloaded | State::Zombie
+        ) || is_known_alive(verdict)
+    }
+
     pub fn has_dead_service(self, host: TargetIndex) -> bool {
-        let mut services = self.overview.fleet.services_of(host);
-        services.any(|(own, _)| self.overview.service_verdict(own).state() == State::Dead)
+        let mut services = self.services_of(host);
+        services.any(|(index, _)| self.overview.service_verdict(index).state() == State::Dead)
+    }
+
+    /// Returns whether the rule would act on a host if a service without a verdict turned out dead.
+    /// A daily heartbeat is not waited for.
+    pub fn has_unheard_service(self, host: TargetIndex) -> bool {
+        self.has_service_in(host, &[State::Pending, State::Unknown])
+    }
+
+    /// Returns the same for the services that have not been judged at all, which takes at most a
+    /// session timeout.
+    pub fn has_pending_service(self, host: TargetIndex) -> bool {
+        self.has_service_in(host, &[State::Pending])
+    }
+
+    fn has_service_in(self, host: TargetIndex, states: &[State]) -> bool {
+        self.rule.lists(State::Zombie)
+            && self.services_of(host).any(|(index, service)| {
+                states.contains(&self.overview.service_verdict(index).state())
+                    && !service.policy.limits(0).is_long_session()
+            })
     }
 
     /// Returns whether a service of a host has yet to return from a restart. One that is merely
     /// overdue does not count, because a daily heartbeat can be that for hours.
     pub fn has_restarting_service(self, host: TargetIndex) -> bool {
-        self.overview
-            .fleet
-            .services_of(host)
-            .any(|(index, service)| {
-                let verdict = self.overview.service_verdict(index);
-                if self.observed(service).is_some() {
-                    return self.session_end(index).is_some();
-                }
-                verdict.state() == State::Critical
-                    && self.now < verdict.since() + DEFAULT_RESTART_TIME
-            })
+        self.services_of(host).any(|(index, service)| {
+            let verdict = self.overview.service_verdict(index);
+            if self.observed(service).is_some() {
+                return self.session_end(index).is_some();
+            }
+            verdict.state() == State::Critical && self.now < verdict.since() + DEFAULT_RESTART_TIME
+        })
     }
 
     /// Returns this monitor's reading of a service, unless the verdict rests on other monitors.
@@ -120,20 +183,24 @@ impl<'a> RuleVerdicts<'a> {
         })
     }
 
-    /// Returns the `unannounced` state if it has begun and the rule steers by it.
+    /// Returns the `published` verdict, and the one that the rule goes by: the `unannounced` state
+    /// if it has begun and the rule steers by it.
     fn choose(
         self,
         published: Verdict,
         unannounced: impl FnOnce(Verdict) -> Option<(State, Moment)>,
-    ) -> Verdict {
+    ) -> [Verdict; 2] {
         if self.rule.action.policy().steers
             && let Some((state, since)) = unannounced(published)
             && since <= self.now
-            && self.rule.states.contains(&state.into())
+            && self.rule.lists(state)
         {
-            return Verdict::new(state, &Cause::RestartAnnounced, since);
+            return [
+                published,
+                Verdict::new(state, &Cause::RestartAnnounced, since),
+            ];
         }
-        published
+        [published; 2]
     }
 
     /// Returns when the session of a restarting service would end without the announcement.

@@ -23,6 +23,13 @@ use crate::{
 
 /// Rules with `trigger: verdicts`.
 impl ActionRule {
+    /// Returns whether it acts on a state. A zombie's service is `dead`, so a rule that names the
+    /// service may list either state.
+    pub(crate) fn lists(&self, state: State) -> bool {
+        self.states.contains(&state.into())
+            || state == State::Zombie && !self.scope.services.is_empty() && self.lists(State::Dead)
+    }
+
     /// Returns why it acts on a subject: the state, else loss, else maintenance. `None`: it does not.
     pub(crate) fn reason(
         &self,
@@ -30,8 +37,10 @@ impl ActionRule {
         is_lossy: bool,
         in_maintenance: bool,
     ) -> Option<ReportedState> {
+        if self.lists(state) {
+            return Some(state.into());
+        }
         let reasons = [
-            Some(state.into()),
             is_lossy.then_some(ReportedState::Lossy),
             in_maintenance.then_some(ReportedState::Maintenance),
         ];
@@ -85,7 +94,7 @@ impl ActionRule {
             let disturbed = observation.last_disturbance(host, service);
             disturbed.is_none_or(|at| now >= at + GRACE)
         };
-        let is_failure = !state.is_up() && self.states.contains(&state.into());
+        let is_failure = !state.is_up() && self.lists(state);
         observation.is_enough(host, service, state, now)
             && (!is_failure || self.action.policy().steers || is_settled())
     }

@@ -2,11 +2,11 @@
 
 use std::{collections::HashMap, sync::Arc};
 
-use heartprobe_fleet::{Fleet, LabelSet, Target, UnreadList};
+use heartprobe_fleet::{Fleet, LabelSet, Service, Target, UnreadList};
 use heartprobe_verdicts::verdict::State;
 use probe_common::index::{ServiceIndex, TargetIndex};
 
-use crate::decision::observation::judging_time;
+use crate::{ActionRule, decision::observation::judging_time};
 
 /// Which targets or services a rule is about. An empty list stands for all.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -17,7 +17,7 @@ pub struct Scope {
     pub labels: LabelSet,
     /// Targets by their `target` label.
     pub targets: Vec<Box<str>>,
-    /// Names of services. With any, the rule is about services, else about targets.
+    /// Names of services, see [`ActionRule::is_about_services`].
     pub services: Vec<Box<str>>,
 }
 
@@ -26,6 +26,11 @@ impl Scope {
     pub fn has_group(&self, name: &str) -> bool {
         let is_all = self.groups.is_empty() && self.labels.is_empty() && self.targets.is_empty();
         is_all || self.groups.iter().any(|group| **group == *name)
+    }
+
+    /// Returns whether a service counts.
+    pub fn has_service(&self, service: &Service) -> bool {
+        self.services.is_empty() || self.services.iter().any(|name| **name == *service.name)
     }
 
     /// Returns an unread list that may have targets which it contains.
@@ -70,8 +75,8 @@ pub struct Coverage {
 
 impl Coverage {
     /// Returns what a rule covers of a fleet.
-    pub fn of(scope: &Scope, fleet: &Fleet) -> Self {
-        let mut coverage = Self::default();
+    pub fn of(rule: &ActionRule, fleet: &Fleet) -> Self {
+        let (mut coverage, scope) = (Self::default(), &rule.scope);
         for list in fleet.unread.iter() {
             coverage
                 .groups
@@ -87,7 +92,7 @@ impl Coverage {
             let time = judging_time(fleet.class_of(target), State::Zombie);
             group.recovery = group.recovery.max(time);
         };
-        if scope.services.is_empty() {
+        if !rule.is_about_services() {
             for (index, target) in fleet
                 .iter()
                 .filter(|(_, target)| scope.contains(fleet, target))
@@ -100,8 +105,7 @@ impl Coverage {
         for (index, service) in fleet.services() {
             let target = fleet.host_of(service);
             let target = target.filter(|target| scope.contains(fleet, target));
-            let is_named = scope.services.iter().any(|name| **name == *service.name);
-            if let Some(target) = target.filter(|_| is_named) {
+            if let Some(target) = target.filter(|_| scope.has_service(service)) {
                 coverage.services.push(index);
                 count(&mut coverage.groups, target);
             }

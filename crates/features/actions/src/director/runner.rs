@@ -2,9 +2,12 @@
 
 mod absences;
 mod backup;
-mod candidates;
+mod balancer;
+mod commands;
 mod journal;
+mod sightings;
 mod verdicts;
+mod view;
 mod writer;
 
 use std::{collections::HashMap, mem::discriminant, sync::Arc};
@@ -20,6 +23,7 @@ use self::{backup::Backup, journal::Journal, verdicts::VerdictWatch, writer::Ord
 use crate::{
     ActionEvent, ActionPhase, ActionRule, MessageFormat, Orders, Trigger,
     decision::{
+        announcements::RuleVerdicts,
         notices::{Notices, add_output, incident_event},
         observation::Observation,
     },
@@ -68,7 +72,7 @@ pub struct RuleRunner {
     pub last_error: Option<String>,
     /// Why the last message reached nobody.
     pub undelivered: Option<String>,
-    verdicts: VerdictWatch,
+    pub verdicts: VerdictWatch,
     notices: Notices,
     /// The fleet with which its orders agree, see [`OrderWriter::renew`].
     renewed: Arc<Fleet>,
@@ -110,7 +114,7 @@ impl RuleRunner {
             is_cut_off: false,
             last_error: None,
             undelivered: None,
-            verdicts: VerdictWatch::default(),
+            verdicts: VerdictWatch::new(&rule),
             notices: Notices::default(),
             renewed: Arc::default(),
         };
@@ -144,8 +148,7 @@ impl RuleRunner {
 
     /// Suspends the rule.
     pub fn pause(&mut self) {
-        self.verdicts.selection.pause();
-        self.verdicts.limit_notes.clear();
+        self.verdicts.pause();
         self.rule_targets.store(None);
     }
 
@@ -179,7 +182,6 @@ impl RuleRunner {
     /// Ends all actions, because the rule was removed.
     pub fn retire(&mut self, overview: &Overview<'_>, now: Moment) {
         self.is_retired = true;
-        self.verdicts.limit_notes.clear();
         self.rule_targets.store(None);
         self.journal.forget(&self.rule, now);
         let started: Vec<_> = self
@@ -201,7 +203,8 @@ impl RuleRunner {
                 false,
             ));
         }
-        for subject in std::mem::take(&mut self.verdicts.selection).active() {
+        for subject in std::mem::replace(&mut self.verdicts, VerdictWatch::new(&self.rule)).active()
+        {
             if !subject.target().group.is_empty() {
                 writer.order(overview, subject, ActionPhase::End, None);
             }
@@ -228,12 +231,7 @@ impl RuleRunner {
                     .find(subject)
                     .is_some_and(|known| self.rule.may_begin(&known))
         });
-        [
-            self.verdicts.selection.active().len(),
-            waiting.count(),
-            share,
-            rate,
-        ]
+        [self.verdicts.active().len(), waiting.count(), share, rate]
     }
 
     /// Returns a sentence for each of its limits that holds an action back.
@@ -252,8 +250,12 @@ impl RuleRunner {
         self.take_over(now);
         let (rule, verdicts) = (&*self.rule, &mut self.verdicts);
         let wait = self.leads.then(|| self.journal.wait(rule));
-        let Some(decision) = verdicts.decide(rule, &self.orders, wait, overview, observation, now)
-        else {
+        let seen = RuleVerdicts {
+            rule,
+            overview,
+            now,
+        };
+        let Some(decision) = verdicts.decide(seen, &self.orders, wait, observation) else {
             return 0;
         };
         let mut writer = OrderWriter::new(rule, &mut self.orders, now);
@@ -264,7 +266,7 @@ impl RuleRunner {
             let from = origins.get(subject).copied();
             writer.order(overview, subject, ActionPhase::Start, from);
         }
-        let (active, full) = (verdicts.selection.active(), verdicts.full());
+        let active = verdicts.active();
         if !Arc::ptr_eq(&self.renewed, &overview.fleet) {
             self.renewed = overview.fleet.clone();
             for subject in active {
@@ -276,18 +278,7 @@ impl RuleRunner {
                 writer.follow(overview, subject);
             }
         }
-        let has_changed = !decision.started.is_empty() || !decision.ended.is_empty();
-        let known = self.rule_targets.load();
-        let displaced = verdicts.selection.displaced();
-        let is_current = |known: &RuleTargets| known.full == *full && known.displaced == *displaced;
-        if has_changed || !known.as_deref().is_some_and(is_current) {
-            self.rule_targets.store(Some(Arc::new(RuleTargets {
-                active: active.clone(),
-                full: full.clone(),
-                displaced: displaced.clone(),
-                is_removed: false,
-            })));
-        }
+        self.rule_targets.store(verdicts.targets());
         let dropped = writer.dropped;
         self.share(now);
         dropped
@@ -358,7 +349,7 @@ impl RuleRunner {
     }
 
     fn take_over(&mut self, now: Moment) {
-        let adopt = |subject, since| self.verdicts.selection.take_over(subject, since, now);
+        let adopt = |subject, since| self.verdicts.take_over(subject, since, now);
         self.journal.pull(&self.rule, &mut self.orders, now, adopt);
         if self.orders.take_rescued() {
             self.undelivered = None;

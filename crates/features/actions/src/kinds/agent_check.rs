@@ -3,20 +3,28 @@
 //! Only `up`, `down` and weights are used. `ready`, `drain` and `maint` would change the administrative state, which belongs to
 //! the operators of HAProxy: a server that they have taken out stays out.
 
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{
+    io,
+    net::{IpAddr, SocketAddr},
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
 
-use heartprobe_fleet::{Fleet, TargetId};
+use heartprobe_fleet::Fleet;
 use heartprobe_live::events::Subject;
 use heartprobe_net::clients::Clients;
+use heartprobe_os::{clock, log_limit::LogLimit};
 use heartprobe_verdicts::verdict::State;
+use probe_common::index::TargetIndex;
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader},
     net::{TcpListener, TcpStream},
-    time::sleep,
+    time::{sleep, timeout},
 };
 
 use crate::{
     ActionError, ActionEvent, ActionPhase, ActionRule,
+    decision::announcements::RuleVerdicts,
     kinds::{
         kind::{ActionKind, OrderPolicy, ServerContext, Task},
         listen::listen,
@@ -24,7 +32,7 @@ use crate::{
     },
 };
 
-/// The time limit for receiving a query and sending its answer.
+/// The time limit for receiving a query, and again for sending its answer.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The maximum number of concurrent queries.
@@ -66,51 +74,121 @@ impl ActionKind for AgentCheck {
     }
 }
 
+/// A running agent check.
+struct Server {
+    check: AgentCheck,
+    context: ServerContext,
+    /// HAProxy repeats a wrong query several times a second.
+    log_limit: Mutex<LogLimit<Mistake>>,
+}
+
+#[derive(PartialEq)]
+enum Mistake {
+    UnknownName,
+    NoLineEnd,
+}
+
+impl Server {
+    /// Reads a line and sends the answer.
+    async fn converse(&self, stream: TcpStream, client: IpAddr) -> io::Result<()> {
+        let (mut stream, mut line) = (BufReader::new(stream), Vec::new());
+        let mut query = (&mut stream).take(MAX_NAME);
+        let read = timeout(QUERY_TIMEOUT, query.read_until(b'\n', &mut line)).await;
+        let (name, rule) = (String::from_utf8_lossy(&line), &self.context.rule.name);
+        let answer = self.answer(name.trim());
+        if !name.ends_with('\n') && (answer.is_none() || !matches!(read, Ok(Ok(_)))) {
+            if self.may_log(Mistake::NoLineEnd) {
+                tracing::warn!(%rule, %client,
+                    "action {rule}: {client} sent {name:?} without a line end, so that server is never drained; in HAProxy, give each server agent-send \"NAME\\n\", in double quotes"
+                );
+            }
+        } else if answer.is_none() && self.may_log(Mistake::UnknownName) {
+            tracing::warn!(%rule, %client,
+                "action {rule}: {client} asked for {:?}, which is no target of the rule, so that server is never drained; correct its agent-send in HAProxy",
+                name.trim()
+            );
+        }
+        read??;
+        let line = answer.unwrap_or_default() + "\n";
+        stream.write_all(line.as_bytes()).await?;
+        stream.shutdown().await
+    }
+
+    fn may_log(&self, mistake: Mistake) -> bool {
+        let mut limit = self
+            .log_limit
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        limit.count(mistake, clock::monotonic()).is_some()
+    }
+
+    /// Returns the answer for a server that is named `TARGET` or `GROUP/TARGET`; `None` if the rule
+    /// has no such target. After an empty answer, HAProxy leaves the server as it is.
+    fn answer(&self, name: &str) -> Option<String> {
+        let (rule, targets) = (&*self.context.rule, self.context.targets.load_full());
+        let overview = &self.context.live.overview();
+        let Some(host) = find(name, rule, &overview.fleet) else {
+            let may_come = overview.fleet.groups.is_empty()
+                || rule.scope.unread_list(&overview.fleet).is_some();
+            return may_come.then(String::new);
+        };
+        let now = clock::monotonic();
+        let verdicts = RuleVerdicts {
+            rule,
+            overview,
+            now,
+        };
+        let word = targets.and_then(|targets| self.check.word_for(verdicts, host, &targets));
+        Some(word.unwrap_or_default())
+    }
+}
+
 impl AgentCheck {
     /// Answers agent checks until it is dropped.
     async fn serve(self, context: ServerContext) {
-        let context = Arc::new(context);
         let listener = listen(&context.rule.name, self.listen, TcpListener::bind).await;
+        let server = Arc::new(Server {
+            check: self,
+            context,
+            log_limit: Mutex::default(),
+        });
         // The limit is shared fairly between client addresses.
-        let mut clients = Clients::new(MAX_QUERIES, QUERY_TIMEOUT);
+        let mut clients = Clients::new(MAX_QUERIES, 2 * QUERY_TIMEOUT);
         loop {
             let Ok((stream, from)) = listener.accept().await else {
                 sleep(RETRY_INTERVAL).await;
                 continue;
             };
-            let (check, context) = (self.clone(), context.clone());
+            let server = server.clone();
             // HAProxy asks again if it gets no answer.
             clients.serve(from.ip(), async move {
-                converse(stream, |name| check.answer(name, &context)).await
+                server.converse(stream, from.ip()).await
             });
         }
     }
 
-    /// Returns the answer for a server that is named `TARGET` or `GROUP/TARGET`; nothing where its state is not known, or where
-    /// the limits hold: HAProxy then leaves it as it is.
-    fn answer(&self, name: &str, context: &ServerContext) -> String {
-        let Some(rule_targets) = context.targets.load_full() else {
-            return String::new();
-        };
-        let overview = context.live.overview();
-        let fleet = &overview.fleet;
-        let Some(id) = find(name, &context.rule, fleet) else {
-            return String::new();
-        };
-        let state = fleet.find(&id).map(|index| overview.verdict(index).state());
-        self.word_for(
-            &Subject::Target(id),
-            state.unwrap_or_default(),
-            &rule_targets,
-        )
-    }
-
-    pub(crate) fn word_for(&self, server: &Subject, state: State, targets: &RuleTargets) -> String {
-        // An empty line would leave it drained, and HAProxy could lose more servers than `at_most`.
-        if targets.displaced.contains(server) && matches!(state, State::Zombie | State::Critical) {
-            return self.word(State::Up, false);
-        }
-        self.word(state, targets.active.contains(server))
+    pub(crate) fn word_for(
+        &self,
+        verdicts: RuleVerdicts<'_>,
+        host: TargetIndex,
+        targets: &RuleTargets,
+    ) -> Option<String> {
+        let fleet = &verdicts.overview.fleet;
+        let server = Subject::Target(fleet.id_of(fleet.target(host)?));
+        let (state, is_active) = (
+            verdicts.of_host(host)[0].state(),
+            targets.active.contains(&server),
+        );
+        let is_tolerated = targets.tolerated.contains(&server);
+        Some(match state {
+            // An empty line would leave it drained, and HAProxy could lose all servers.
+            State::Zombie | State::Critical if is_tolerated => self.word(State::Up, false),
+            _ if is_active || is_tolerated => self.word(state, is_active),
+            _ if targets.unheard.contains(&server) || verdicts.has_pending_service(host) => {
+                return None;
+            }
+            _ => self.word(state, false),
+        })
     }
 
     /// Returns the word for a server in this state, which the rule acts on or not.
@@ -126,19 +204,8 @@ impl AgentCheck {
 }
 
 /// Finds the target that HAProxy means among those that the rule covers.
-fn find(name: &str, rule: &ActionRule, fleet: &Fleet) -> Option<TargetId> {
-    let named = fleet.named(name).into_iter();
-    let mut named = named.filter_map(|index| fleet.target(index));
-    let found = named.find(|target| rule.scope.contains(fleet, target))?;
-    Some(fleet.id_of(found))
-}
-
-/// Reads a line and sends the answer.
-async fn converse(stream: TcpStream, answer: impl Fn(&str) -> String) -> std::io::Result<()> {
-    let mut stream = BufReader::new(stream);
-    let mut name = String::new();
-    (&mut stream).take(MAX_NAME).read_line(&mut name).await?;
-    let line = answer(name.trim()) + "\n";
-    stream.write_all(line.as_bytes()).await?;
-    stream.shutdown().await
+fn find(name: &str, rule: &ActionRule, fleet: &Fleet) -> Option<TargetIndex> {
+    let is_covered = |target| rule.scope.contains(fleet, target);
+    let mut named = fleet.named(name).into_iter();
+    named.find(|&index| fleet.target(index).is_some_and(is_covered))
 }

@@ -272,9 +272,11 @@ async fn follow(
         }
         // While the rule may not act, everything stays as it is: at first, everybody is in service.
         let before = seen.as_ref().map(|(_, rule_targets)| rule_targets.clone());
+        let latest = rule_targets.load_full();
+        let decided = latest.as_ref().and_then(|targets| targets.fleet.clone());
         let now = (
-            fleet,
-            rule_targets.load_full().or(before).unwrap_or_default(),
+            decided.unwrap_or(fleet),
+            latest.or(before).unwrap_or_default(),
         );
         let is_same = |(fleet, rule_targets): &(Arc<Fleet>, Arc<RuleTargets>)| {
             Arc::ptr_eq(fleet, &now.0) && Arc::ptr_eq(rule_targets, &now.1)
@@ -290,17 +292,18 @@ async fn follow(
     }
 }
 
-/// Returns the addresses in service: all of a group if the rule would act on more than it may, or if none would be left.
+/// Returns the addresses in service: all of a group if more have failed than `at_most` allows, or
+/// if none would be left.
 fn in_service(rule: &ActionRule, fleet: &Fleet, rule_targets: &RuleTargets) -> GroupAddresses {
     let mut groups: HashMap<_, [Vec<IpAddr>; 2]> = HashMap::new();
-    for index in Coverage::of(&rule.scope, fleet).targets {
+    for index in Coverage::of(rule, fleet).targets {
         let Some(target) = fleet.target(index) else {
             continue;
         };
         let id = fleet.id_of(target);
         let [serving, out] = groups.entry(id.group.to_lowercase()).or_default();
-        let is_in = rule_targets.full.contains(&id.group)
-            || !rule_targets.active.contains(&Subject::Target(id));
+        let is_in = rule_targets.overrun.contains(&id.group)
+            || !rule_targets.excludes(&Subject::Target(id));
         let addresses = if is_in { serving } else { out };
         addresses.extend(target.address.map(|at| at.ip()));
     }

@@ -1,7 +1,7 @@
 //! Keeps a file up to date that lists the targets that are in service, in any format, and has a program read it again.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     fs,
     path::PathBuf,
     sync::Arc,
@@ -10,7 +10,7 @@ use std::{
 
 use heartprobe_fleet::{Fleet, Group, label_texts};
 use heartprobe_live::{events::Subject, snapshot::Live};
-use heartprobe_os::{files::replace, threads};
+use heartprobe_os::{clock, files::replace, threads};
 use heartprobe_verdicts::verdict::State;
 use minijinja::value::Serde;
 use probe_common::index::TargetIndex;
@@ -19,6 +19,7 @@ use tokio::time::sleep;
 
 use crate::{
     ActionError, ActionEvent, ActionPhase, ActionRule, Coverage, Template,
+    decision::announcements::RuleVerdicts,
     kinds::{
         command,
         kind::{ActionKind, OrderPolicy, ServerContext, Task},
@@ -135,11 +136,11 @@ impl RenderedFile {
     ///
     /// # Errors
     /// If the template cannot be filled in.
-    pub fn render(
+    pub(crate) fn render(
         &self,
         rule: &ActionRule,
         fleet: &Fleet,
-        active: &BTreeSet<Subject>,
+        targets: &RuleTargets,
         state: impl Fn(TargetIndex) -> State,
     ) -> Result<String, ActionError> {
         // A group that discovery has emptied stays in the file: the program's configuration still refers to it.
@@ -149,7 +150,7 @@ impl RenderedFile {
             .map(|(number, group)| (number, GroupValues::new(group)))
             .collect();
         let mut all = Vec::new();
-        for index in Coverage::of(&rule.scope, fleet).targets {
+        for index in Coverage::of(rule, fleet).targets {
             let Some(target) = fleet.target(index) else {
                 continue;
             };
@@ -174,7 +175,7 @@ impl RenderedFile {
                 labels: label_texts(fleet.all_labels_of(target)),
                 state: state(index).name(),
             };
-            if active.contains(&Subject::Target(id)) {
+            if targets.excludes(&Subject::Target(id)) {
                 of_group.out.push(values);
             } else {
                 of_group.targets.push(values.clone());
@@ -221,10 +222,11 @@ impl RenderedFile {
             // A group that was removed together with the rule stays in the file: other programs may still use it.
             let is_last = rule_targets.is_removed;
             let last = seen.as_ref().filter(|_| is_last);
+            let decided = last.map(|last| &last.fleet).or(rule_targets.fleet.as_ref());
             // What is read after this is at least as new.
             let now = FileInputs {
                 sequence: live.whole_events().sequence(),
-                fleet: last.map_or_else(|| live.whole_fleet(), |last| last.fleet.clone()),
+                fleet: decided.map_or_else(|| live.whole_fleet(), Arc::clone),
                 rule_targets,
                 at: Instant::now(),
             };
@@ -259,11 +261,11 @@ impl RenderedFile {
             let (file, own, verdicts) = (this.clone(), rule.clone(), live.clone());
             let (fleet, rule_targets) = (now.fleet.clone(), now.rule_targets.clone());
             let updated = threads::run(move || {
-                let (live, active) = (&*verdicts, &rule_targets.active);
-                if may_wait && file.must_keep_old_file(&own, live, &fleet, active) {
+                let (live, targets) = (&*verdicts, &*rule_targets);
+                if may_wait && file.must_keep_old_file(&own, live, &fleet, targets) {
                     return Ok(None);
                 }
-                file.update(&own, live, &fleet, active).map(Some)
+                file.update(&own, live, &fleet, targets).map(Some)
             });
             let updated = updated.await;
             let updated = updated.unwrap_or_else(|error| Err(ActionError::Thread(error)));
@@ -307,16 +309,22 @@ impl RenderedFile {
         rule: &ActionRule,
         live: &Live,
         fleet: &Fleet,
-        active: &BTreeSet<Subject>,
+        targets: &RuleTargets,
     ) -> bool {
-        let overview = live.overview();
+        let verdicts = RuleVerdicts {
+            rule,
+            overview: &live.overview(),
+            now: clock::monotonic(),
+        };
         let mut covered = fleet
             .iter()
             .filter(|(_, target)| rule.scope.contains(fleet, target));
         self.path.exists()
             && covered.any(|(index, target)| {
-                !overview.verdict(index).state().is_up()
-                    && !active.contains(&Subject::Target(fleet.id_of(target)))
+                let is_up = verdicts.of_host(index)[0].state().is_up()
+                    && !verdicts.has_pending_service(index)
+                    && !(rule.lists(State::Zombie) && verdicts.has_dead_service(index));
+                !is_up && !targets.excludes(&Subject::Target(fleet.id_of(target)))
             })
     }
 
@@ -326,11 +334,11 @@ impl RenderedFile {
         rule: &ActionRule,
         live: &Live,
         fleet: &Fleet,
-        active: &BTreeSet<Subject>,
+        targets: &RuleTargets,
     ) -> Result<bool, ActionError> {
         let overview = live.overview();
         let state = |index| overview.verdict(index).state();
-        let text = self.render(rule, fleet, active, state)?;
+        let text = self.render(rule, fleet, targets, state)?;
         if fs::read(&self.path).is_ok_and(|before| before == text.as_bytes()) {
             return Ok(false);
         }

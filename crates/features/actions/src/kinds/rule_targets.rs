@@ -3,19 +3,39 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use arc_swap::ArcSwapOption;
+use heartprobe_fleet::Fleet;
 use heartprobe_live::events::Subject;
 
-/// The targets that a rule acts on.
+/// The targets that a rule keeps out of service.
 #[derive(Debug, Default)]
 pub struct RuleTargets {
-    /// The targets or services.
+    /// The fleet for which the rule has decided. A newer one may have hosts that must not serve yet.
+    pub fleet: Option<Arc<Fleet>>,
+    /// The targets that the rule acts on.
     pub active: BTreeSet<Subject>,
-    /// The groups that have reached `at_most`, so that further targets are skipped.
-    pub full: BTreeSet<Arc<str>>,
-    /// The targets that the limit has put back into service, although they have not recovered.
-    pub displaced: BTreeSet<Subject>,
+    /// The new targets whose services have not been heard.
+    pub unheard: BTreeSet<Subject>,
+    /// The targets that stay in service although they are zombies, or match the rule and may serve.
+    /// Only for HAProxy, which remembers that it has drained them.
+    pub tolerated: BTreeSet<Subject>,
+    /// The groups whose zombies and dead hosts exceed `at_most`.
+    pub overrun: BTreeSet<Arc<str>>,
     /// Whether the rule was removed.
     pub is_removed: bool,
+}
+
+impl RuleTargets {
+    pub fn excludes(&self, target: &Subject) -> bool {
+        self.active.contains(target) || self.unheard.contains(target)
+    }
+
+    /// Returns whether both have the same fleet and the same sets.
+    pub fn is_same(&self, other: &Self) -> bool {
+        let fleet = |targets: &Self| targets.fleet.as_ref().map(Arc::as_ptr);
+        fleet(self) == fleet(other)
+            && (&self.active, &self.unheard) == (&other.active, &other.unheard)
+            && (&self.tolerated, &self.overrun) == (&other.tolerated, &other.overrun)
+    }
 }
 
 /// The latest result; `None` while the rule is suspended.

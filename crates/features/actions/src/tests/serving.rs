@@ -1,160 +1,9 @@
 //! Six hosts with a service each, through restarts, windows and crashes.
 
 use State::{Critical, Dead, Up, Zombie};
-use heartprobe_fleet::{Probe, Service};
-use heartprobe_live::events::Subject;
-use heartprobe_verdicts::session::{SessionMemory, SessionPolicy};
-use probe_common::{index::ServiceIndex, wire::Message};
+use heartprobe_fleet::Probe;
 
-use super::*;
-
-const SIZE: u32 = 6;
-const NOTHING: [&str; 0] = [];
-
-struct Pool {
-    actor: Actor,
-    now: Moment,
-}
-
-fn rule(action: Action) -> ActionRule {
-    ActionRule {
-        states: vec![Dead.into(), Zombie.into()],
-        ..ActionRule::sample("act", Trigger::Verdicts, action)
-    }
-}
-
-fn balancer() -> ActionRule {
-    rule(Action::AgentCheck(AgentCheck {
-        listen: ([127, 0, 0, 1], 0).into(),
-        overloaded_weight: 50,
-    }))
-}
-
-fn balancer_with_windows() -> ActionRule {
-    let mut rule = balancer();
-    rule.states.push(ReportedState::Maintenance);
-    rule
-}
-
-fn command(end: &[&str]) -> ActionRule {
-    rule(Action::Command(ActionCommand {
-        start: vec!["restart".into()],
-        end: end.iter().map(ToString::to_string).collect(),
-        timeout: Duration::ZERO,
-    }))
-}
-
-impl Pool {
-    fn new(rule: ActionRule) -> Self {
-        Self::probed_by(Probe::Heartprobe, rule)
-    }
-
-    fn probed_by(probe: Probe, rule: ActionRule) -> Self {
-        let target = |host: u32| Target {
-            name: Name::Given(host.to_string().into()),
-            ..Target::default()
-        };
-        let service = |host| {
-            Service::new(
-                TargetIndex(host),
-                "app".into(),
-                [host.into(), 1],
-                SessionPolicy {
-                    timeout: 0,
-                    interval: 0,
-                    critical_after: 2,
-                },
-            )
-        };
-        let mut actor = Actor::new(&rule.into(), Vec::new());
-        actor.runner.leads = true;
-        actor.live = Live::new(Table::in_memory(2 * SIZE).unwrap().into(), SIZE as usize, 1);
-        actor.live.fleet.store(Arc::new(Fleet {
-            classes: vec![Class {
-                probe,
-                ..Class::default()
-            }],
-            targets: (0..SIZE).map(target).map(Some).collect(),
-            services: (0..SIZE).map(service).map(Some).collect(),
-            ..fleet_of([None; HOSTS])
-        }));
-        let pool = Self {
-            actor,
-            now: Moment(100_000 * MS),
-        };
-        (0..SIZE).for_each(|host| pool.set(host, [Up, Up]));
-        pool
-    }
-
-    /// Sets the states of a host and its service. `Critical` stands for an announced restart.
-    fn set(&self, host: u32, states: [State; 2]) {
-        let [own, service] = states.map(|state| match state {
-            Critical => Verdict::new(state, &Cause::RestartAnnounced, self.now),
-            _ => Verdict::new(state, &Cause::NoResult, self.now),
-        });
-        let published = &self.actor.live.published;
-        published.verdicts.set(TargetIndex(host), own);
-        if published.service_verdicts.get(ServiceIndex(host)).state() != service.state() {
-            published.service_verdicts.set(ServiceIndex(host), service);
-            self.hear(host, service.state(), 300_000);
-        }
-    }
-
-    /// Sets this monitor's own opinion of a service, after a beat that announces so many ms.
-    fn hear(&self, host: u32, opinion: State, announced: u32) {
-        let (observed, index) = (&self.actor.live.observed, ServiceIndex(host));
-        let row = observed.sessions.row(observed.table.rows(), index);
-        row.resume_session(&Message::beat(0, 0, 1, 1, 0), self.now.0);
-        let mut memory = SessionMemory {
-            epoch: 1,
-            ..SessionMemory::default()
-        };
-        memory.restart.announce(announced, 1, self.now);
-        observed.sessions.remember(index, &memory.into());
-        observed.sessions.set_state(index, opinion);
-    }
-
-    fn set_window(&self, host: u32, is_open: bool) {
-        let (since, windows) = (SystemTime::now(), &self.actor.live.maintenance);
-        if !is_open {
-            let open = windows.current();
-            let own = open.iter().find(|own| own.id == host.to_string()).unwrap();
-            assert!(windows.add(MaintenanceWindow {
-                ended: true,
-                ..MaintenanceWindow::clone(own)
-            }));
-            return;
-        }
-        windows.add_all(vec![MaintenanceWindow {
-            id: host.to_string(),
-            labels: [("target".into(), host.to_string())].into(),
-            reason: "work".into(),
-            since,
-            until: since + Duration::from_hours(1),
-            ended: false,
-            plan: None,
-            list: None,
-        }]);
-    }
-
-    /// Lets time pass, and returns the hosts for which a command has started.
-    fn starts(&mut self, seconds: u32) -> Vec<String> {
-        let second = |_| {
-            self.now = self.now + 1_000 * MS;
-            self.actor.act(true, self.now)
-        };
-        let events = (0..seconds).flat_map(second);
-        let starts = events.filter(|event| event.action == ActionPhase::Start);
-        starts.map(|event| event.target).collect()
-    }
-
-    /// Lets time pass, and returns the hosts that the rule then acts on.
-    fn active(&mut self, seconds: u32) -> Vec<String> {
-        self.starts(seconds);
-        let started = self.actor.runner.orders.started();
-        started.map(|event| event.target.clone()).collect()
-    }
-}
+use super::{pool::*, *};
 
 #[test]
 fn restarting_host_leaves_after_its_session_and_returns_with_its_service() {
@@ -191,9 +40,6 @@ fn restarting_host_that_misses_icmp_leaves_at_its_last_ping() {
 #[test]
 fn restarting_host_gives_its_place_to_a_failed_one() {
     let rule = balancer();
-    let Action::AgentCheck(check) = rule.action.clone() else {
-        unreachable!()
-    };
     for (restarting, failed) in [(Critical, Dead), (Up, Zombie)] {
         let mut pool = Pool::new(rule.clone());
         pool.set(0, [restarting, Critical]);
@@ -201,41 +47,47 @@ fn restarting_host_gives_its_place_to_a_failed_one() {
         pool.set(1, [failed, Dead]);
         assert_eq!(pool.active(1), ["1"]);
         assert_eq!(pool.active(60), ["1"]);
-        let fleet = pool.actor.live.fleet.load();
-        let server = Subject::Target(fleet.id_of(fleet.target(TargetIndex(0)).unwrap()));
-        let targets = pool.actor.runner.rule_targets.load_full().unwrap();
-        assert_eq!(check.word_for(&server, restarting, &targets), "up 100%");
+        assert_eq!(pool.answer(0), "up 100%");
     }
 }
 
 #[test]
-fn restarting_host_keeps_its_place_from_a_working_one() {
-    let mut rule = balancer_with_windows();
-    rule.states.push(State::Overloaded.into());
-    let mut pool = Pool::new(rule);
-    pool.set(0, [Critical, Critical]);
-    assert_eq!(pool.active(20), ["0"]);
-    pool.set_window(1, true);
-    assert_eq!(pool.active(1), ["0"], "a healthy host is in a window");
-    pool.set(2, [State::Overloaded, Up]);
-    assert_eq!(pool.active(1), ["0"], "a host is overloaded");
-    pool.set(2, [State::Overloaded, Critical]);
-    assert_eq!(pool.active(20), ["0"], "the overloaded host restarts too");
-    pool.set(2, [Zombie, Dead]);
-    assert_eq!(pool.active(1), ["2"]);
+fn restarting_host_gives_its_place_to_a_window_unless_that_empties_the_group() {
+    for (size, expected) in [(4, "1"), (2, "0")] {
+        let mut pool = Pool::sized(size, balancer_with_windows());
+        pool.set(0, [Critical, Critical]);
+        assert_eq!(pool.active(20), ["0"]);
+        pool.set_window(1, true);
+        assert_eq!(pool.active(1), [expected]);
+    }
 }
 
 #[test]
-fn without_restarts_the_longest_wait_gets_a_free_place() {
+fn restarting_host_does_not_count_as_a_failure_for_dns() {
+    let mut pool = Pool::new(balancer());
+    pool.set(0, [Dead, Dead]);
+    pool.set(1, [Critical, Critical]);
+    assert_eq!(pool.active(20), ["0"]);
+    assert!(pool.targets().overrun.is_empty());
+    pool.set(1, [Dead, Dead]);
+    pool.starts(1);
+    assert_eq!(pool.targets().overrun.len(), 1);
+}
+
+#[test]
+fn places_go_to_zombies_then_to_dead_hosts_then_to_working_ones() {
     let mut rule = balancer();
     rule.states.push(State::Overloaded.into());
     let mut pool = Pool::new(rule);
-    for (host, state) in [(0, Dead), (1, State::Overloaded), (2, Dead)] {
-        pool.set(host, [state, Up]);
-        assert_eq!(pool.active(1), ["0"]);
+    let failures = [[State::Overloaded, Up], [Dead, Dead], [Zombie, Dead]];
+    for (host, states) in (0..).zip(failures) {
+        pool.set(host, states);
+        assert_eq!(pool.active(1), [host.to_string()]);
     }
-    pool.set(0, [Up, Up]);
-    assert_eq!(pool.active(60), ["1"]);
+    for host in [2, 1] {
+        pool.set(host, [Up, Up]);
+        assert_eq!(pool.active(1), [(host - 1).to_string()]);
+    }
 }
 
 #[test]
@@ -251,17 +103,6 @@ fn last_working_host_serves_again_before_its_window_ends() {
     pool.set(5, [Up, Up]);
     assert_eq!(pool.active(1), dead);
     assert_eq!(pool.active(600), dead);
-}
-
-#[test]
-fn overloaded_host_stays_drained_during_a_restart() {
-    let mut rule = balancer();
-    rule.states.push(State::Overloaded.into());
-    let mut pool = Pool::new(rule);
-    pool.set(0, [State::Overloaded, Critical]);
-    assert_eq!(pool.active(20), ["0"]);
-    pool.set(1, [State::Overloaded, Up]);
-    assert_eq!(pool.active(1), ["0"]);
 }
 
 #[test]
@@ -353,28 +194,35 @@ fn window_for_a_whole_group_empties_no_balancer() {
 
 #[test]
 fn windows_during_a_shared_failure_never_drain_all_servers_of_haproxy() {
-    let rule = balancer_with_windows();
-    let Action::AgentCheck(check) = rule.action.clone() else {
-        unreachable!()
-    };
-    let (mut pool, mut serves) = (Pool::new(rule), [true; SIZE as usize]);
+    let mut pool = Pool::new(balancer_with_windows());
     (0..SIZE).for_each(|host| pool.set(host, [Zombie, Dead]));
     for (host, is_open) in (1..SIZE).flat_map(|host| [(host, true), (host, false)]) {
         pool.set_window(host, is_open);
         pool.starts(1);
-        let (fleet, targets) = (
-            pool.actor.live.fleet.load(),
-            pool.actor.runner.rule_targets.load_full().unwrap(),
-        );
-        for ((_, target), serves) in fleet.iter().zip(&mut serves) {
-            let word = check.word_for(&Subject::Target(fleet.id_of(target)), Zombie, &targets);
-            let if_dead = check.word_for(&Subject::Target(fleet.id_of(target)), Dead, &targets);
-            assert!(!if_dead.starts_with("up"), "{if_dead}");
-            *serves = word == "up 100%" || word.is_empty() && *serves;
+        for server in 0..SIZE {
+            let weight = if is_open && server == host { 0 } else { 100 };
+            assert_eq!(pool.answer(server), format!("up {weight}%"));
         }
-        let drained = serves.iter().filter(|serves| !**serves).count();
-        assert_eq!(drained, 1 + usize::from(is_open), "{host}: {serves:?}");
     }
+    let note = "action act is held back for 6 hosts of web: no host there is up, so zombies stay in service";
+    assert_eq!(pool.actor.runner.limit_notes(), [note]);
+    (0..SIZE).for_each(|host| pool.set(host, [Dead, Dead]));
+    assert!((0..SIZE).all(|host| pool.answer(host).is_empty()));
+}
+
+#[test]
+fn zombie_gets_its_full_weight_only_from_a_fresh_verdict() {
+    let mut pool = Pool::new(balancer());
+    pool.restart();
+    (1..SIZE).for_each(|host| pool.set(host, [Up, Up]));
+    for states in [[Up, State::Pending], [Zombie, Dead]] {
+        pool.set(0, states);
+        pool.starts(1);
+        assert_eq!(pool.answer(0), "");
+    }
+    pool.set(1, [Zombie, Dead]);
+    pool.starts(20);
+    assert_eq!([pool.answer(0), pool.answer(1)], ["up 0%", "up 100%"]);
 }
 
 #[test]

@@ -1,3 +1,5 @@
+use std::collections::BTreeMap;
+
 use heartprobe_fleet::TargetId;
 use proptest::prelude::*;
 
@@ -12,12 +14,19 @@ fn host(group: &str, number: usize) -> Subject {
     })
 }
 
-fn dead_since(since: u64, numbers: impl IntoIterator<Item = usize>) -> Vec<Candidate> {
-    let dead = |number| Candidate {
-        subject: host("web", number),
-        since: Some(Moment(since)),
-        is_up: false,
+const MINUTE: Duration = Duration::from_mins(1);
+
+fn candidate(number: usize, since: Option<Moment>, is_up: bool) -> (Subject, Candidate) {
+    let candidate = Candidate {
+        since,
+        is_up,
+        ..Candidate::default()
     };
+    (host("web", number), candidate)
+}
+
+fn dead_since(since: u64, numbers: impl IntoIterator<Item = usize>) -> Candidates {
+    let dead = |number| candidate(number, Some(Moment(since)), false);
     numbers.into_iter().map(dead).collect()
 }
 
@@ -57,8 +66,15 @@ fn limit_allows_one_target_but_never_the_last() {
 #[test]
 fn limit_holds_when_most_of_a_rack_dies() {
     let mut selection = Selection::default();
-    let mut decide =
-        |dead, now| selection.decide(ActionLimits::default(), 0, &members(100), dead, Moment(now));
+    let mut decide = |dead, now| {
+        selection.decide(
+            ActionLimits::default(),
+            0,
+            &members(100),
+            &dead,
+            Moment(now),
+        )
+    };
     let decision = decide(dead_since(1, 0..60), SECOND);
     assert_eq!(decision.started.len(), 30);
     assert_eq!(decision.over_at_most, BTreeMap::from([("web".into(), 30)]));
@@ -81,7 +97,7 @@ fn end_of_an_outage_starts_nothing() {
     let group = members_seen_within(16 * SECOND, 10);
     let mut decide = |dead, now| {
         let now = Moment(now * SECOND);
-        let decision = selection.decide(ActionLimits::default(), 0, &group, dead, now);
+        let decision = selection.decide(ActionLimits::default(), 0, &group, &dead, now);
         (decision.started, decision.ended.len())
     };
     let hosts = |numbers: [usize; 3]| numbers.map(|number| host("web", number)).to_vec();
@@ -108,7 +124,7 @@ fn state_must_last_and_only_up_ends_it() {
             ActionLimits::default(),
             wait,
             &members(10),
-            candidates,
+            &candidates,
             Moment(now),
         );
         (decision.started.len(), decision.ended.len())
@@ -116,11 +132,7 @@ fn state_must_last_and_only_up_ends_it() {
     assert_eq!(decide(dead_since(SECOND, [1]), 10 * SECOND), (0, 0));
     // Its state is another one now, but also one that the rule acts on.
     assert_eq!(decide(dead_since(10 * SECOND, [1]), 11 * SECOND), (1, 0));
-    let unknown = Candidate {
-        subject: host("web", 1),
-        since: None,
-        is_up: false,
-    };
+    let unknown = candidate(1, None, false);
     assert_eq!(decide(vec![unknown], 12 * SECOND), (0, 0));
     assert_eq!(decide(Vec::new(), 13 * SECOND), (0, 1));
 }
@@ -130,14 +142,10 @@ fn flapping_host_makes_room_for_a_dead_one() {
     let mut selection = Selection::default();
     let mut decide = |candidates, now| {
         let now = Moment(now * SECOND);
-        selection.decide(ActionLimits::default(), 0, &members(4), candidates, now)
+        selection.decide(ActionLimits::default(), 0, &members(4), &candidates, now)
     };
     assert_eq!(decide(dead_since(1, [1]), 1).started, [host("web", 1)]);
-    let flapping = Candidate {
-        subject: host("web", 1),
-        since: None,
-        is_up: true,
-    };
+    let flapping = candidate(1, None, true);
     assert_eq!(decide(vec![flapping.clone()], 2), Decision::default());
     let dead = dead_since(SECOND, [2]);
     let decision = decide([vec![flapping], dead].concat(), 3);
@@ -150,19 +158,12 @@ fn flapping_host_makes_room_for_a_dead_one() {
 fn delay_starts_again_after_maintenance() {
     let mut selection = Selection::default();
     let mut decide = |since: Option<u64>, now| {
-        let subject = host("web", 1);
-        let since = since.map(Moment);
-        let is_up = false;
-        let dead = vec![Candidate {
-            subject,
-            since,
-            is_up,
-        }];
+        let dead = vec![candidate(1, since.map(Moment), false)];
         let decision = selection.decide(
             ActionLimits::default(),
             10 * SECOND,
             &members(10),
-            dead,
+            &dead,
             Moment(now),
         );
         decision.started.len()
@@ -182,7 +183,7 @@ fn rate_limit_defers_targets_to_the_next_minute() {
     };
     let mut decide = |now| {
         let dead = dead_since(0, 0..12);
-        let decision = selection.decide(limits, 0, &members(12), dead, Moment(now * SECOND));
+        let decision = selection.decide(limits, 0, &members(12), &dead, Moment(now * SECOND));
         (decision.started.len(), decision.over_per_minute)
     };
     assert_eq!(decide(1), (5, 7));
@@ -205,7 +206,7 @@ fn limits_count_what_other_monitors_do() {
     };
     let mut decide = |now| {
         let dead = dead_since(1, 1..9);
-        let decision = selection.decide(limits, 0, &members(10), dead, Moment(now * SECOND));
+        let decision = selection.decide(limits, 0, &members(10), &dead, Moment(now * SECOND));
         let over_at_most = decision.over_at_most.values().sum::<usize>();
         (decision.started, over_at_most, decision.over_per_minute)
     };
@@ -228,17 +229,13 @@ proptest! {
         let mut now = Moment(0);
         for (seconds, states) in history {
             let hosts = states.iter().enumerate().filter(|(_, state)| **state >= 64);
-            let candidates = hosts.map(|(number, &state)| Candidate {
-                subject: host("web", number),
-                since: (state >= 128).then_some(now),
-                is_up: state < 96,
-            });
+            let candidates = hosts.map(|(number, &state)| candidate(number, (state >= 128).then_some(now), state < 96));
             let candidates: Vec<_> = candidates.collect();
             let mut last = Decision::default();
             for second in 0..seconds {
                 now = now + SECOND;
                 let decide = |selection: &mut Selection| {
-                    selection.decide(limits, wait * SECOND, &groups, candidates.clone(), now)
+                    selection.decide(limits, wait * SECOND, &groups, &candidates, now)
                 };
                 if second == 0 || !lazy.is_settled(now) {
                     last = decide(&mut lazy);
@@ -268,15 +265,11 @@ proptest! {
                 std::mem::swap(&mut selection, &mut follower);
             }
             let hosts = states.iter().take(size).enumerate();
-            let candidates = hosts.filter(|(_, state)| **state > 0).map(|(number, state)| Candidate {
-                subject: host("web", number),
-                since: (*state > 1).then_some(now.saturating_sub(u64::from(*state) * SECOND)),
-                is_up: false,
-            });
+            let candidates = hosts.filter(|(_, state)| **state > 0).map(|(number, state)| candidate(number, (*state > 1).then_some(now.saturating_sub(u64::from(*state) * SECOND)), false));
             let candidates: Vec<_> = candidates.collect();
-            let not_up: BTreeSet<_> = candidates.iter().map(|candidate| candidate.subject.clone()).collect();
+            let not_up: BTreeSet<_> = candidates.iter().map(|(subject, _)| subject.clone()).collect();
             let before = selection.active().clone();
-            let decision = selection.decide(own, wait * SECOND, &members_seen_within(recovery * SECOND, size), candidates, now);
+            let decision = selection.decide(own, wait * SECOND, &members_seen_within(recovery * SECOND, size), &candidates, now);
             let active = selection.active();
             prop_assert!(active.is_subset(&not_up), "a host that is up is left alone");
             starts.extend(decision.started.iter().map(|_| now));
@@ -295,51 +288,9 @@ proptest! {
             prop_assert_eq!(active, &expected, "every change is told");
             // A host is left out only if a limit is reached, and is counted then.
             let over_at_most = decision.over_at_most.values().sum::<usize>();
-            prop_assert!(over_at_most == 0 || active.len() + selection.leaving.len() >= own.limit(size));
+            let released = selection.records.values().filter(|record| record.released.is_some());
+            prop_assert!(over_at_most == 0 || active.len() + released.count() >= own.limit(size));
             prop_assert!(decision.over_per_minute == 0 || recent == per_minute as usize);
-        }
-    }
-}
-
-#[test]
-fn restarting_hosts_exceed_no_limit_while_discovery_is_incomplete() {
-    let (mut selection, mut groups) = (Selection::default(), members(10));
-    groups.get_mut("web").unwrap().is_incomplete = true;
-    selection.set_downtime(Downtime {
-        restarting: (0..3).map(|number| host("web", number)).collect(),
-        ..Downtime::default()
-    });
-    for (down, expected) in [(0..3, [0, 1, 2]), (0..5, [0, 3, 4])] {
-        let limits = ActionLimits::default();
-        selection.decide(limits, 0, &groups, dead_since(1, down), Moment(SECOND));
-        let expected = expected.map(|number| host("web", number));
-        assert_eq!(*selection.active(), BTreeSet::from(expected));
-    }
-}
-
-#[test]
-fn displaced_host_reclaims_its_place_only_if_failed_and_within_the_limit() {
-    let only = |number| HashSet::from([host("web", number)]);
-    for (case, expected) in [("failed", 0), ("works", 1), ("unread", 1), ("command", 1)] {
-        let (mut selection, limits) = (Selection::default(), ActionLimits::default());
-        // Host 1 is in a window. It is healthy, then down, and then healthy again.
-        for (step, active) in [0, 1, expected].into_iter().enumerate() {
-            let mut groups = members(2);
-            let mut downtime = Downtime {
-                matching: only(1),
-                ..Downtime::default()
-            };
-            match (step, case) {
-                (1, _) => downtime.down = only(1),
-                (2, "works") => downtime.working = only(0),
-                (2, "unread") => groups.get_mut("web").unwrap().is_incomplete = true,
-                (2, "command") => selection.keep_down_subjects(limits),
-                _ => {}
-            }
-            selection.set_downtime(downtime);
-            selection.decide(limits, 0, &groups, dead_since(1, 0..2), Moment(SECOND));
-            let active = BTreeSet::from([host("web", active)]);
-            assert_eq!(*selection.active(), active, "{case}, step {step}");
         }
     }
 }

@@ -5,7 +5,6 @@ use std::{
     cell::LazyCell,
     collections::{BTreeSet, HashMap, HashSet},
     net::IpAddr,
-    sync::Arc,
     time::Duration,
 };
 
@@ -15,7 +14,10 @@ use heartprobe_live::{events::Subject, overview::Overview};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::State;
 
-use crate::{ActionEvent, ActionRule, Orders, decision::selection::Candidate};
+use crate::{
+    ActionEvent, ActionRule, Orders,
+    decision::selection::{Candidate, Candidates},
+};
 
 const MATCH_TIME: Duration = Duration::from_secs(5);
 
@@ -79,15 +81,15 @@ impl Absences {
     }
 
     /// Adds the `active` subjects that rest or have moved to the `candidates`, in place of their
-    /// successors. Returns them with their latest groups.
+    /// successors.
     pub fn hold(
         &mut self,
         (rule, orders): (&ActionRule, &Orders),
         active: &BTreeSet<Subject>,
-        candidates: &mut Vec<Candidate>,
+        candidates: &mut Candidates,
         overview: &Overview<'_>,
         now: Moment,
-    ) -> HashMap<Subject, Arc<str>> {
+    ) {
         let before = std::mem::take(&mut self.unlisted);
         let aliases = std::mem::take(&mut self.aliases);
         let paging = overview.own.live.incidents.paging.load();
@@ -141,23 +143,26 @@ impl Absences {
             }
         }
         candidates
-            .retain(|own| !held.contains_key(&own.subject) && !successors.contains(&own.subject));
+            .retain(|(subject, _)| !held.contains_key(subject) && !successors.contains(subject));
         // Any new death may be that of a renamed host, until the tracker has matched the names.
         if self
             .unlisted
             .values()
             .any(|&since| now < since + MATCH_TIME)
         {
-            candidates.retain(|own| {
-                active.contains(&own.subject)
-                    || own.since.is_none_or(|since| now >= since + MATCH_TIME)
+            candidates.retain(|(subject, candidate)| {
+                active.contains(subject)
+                    || candidate
+                        .since
+                        .is_none_or(|since| now >= since + MATCH_TIME)
             });
         }
-        candidates.extend(held.keys().map(|subject| Candidate {
-            subject: subject.clone(),
-            since: None,
-            is_up: false,
+        candidates.extend(held.into_iter().map(|(subject, group)| {
+            let absent = Candidate {
+                absent_from: Some(group),
+                ..Candidate::default()
+            };
+            (subject, absent)
         }));
-        held
     }
 }

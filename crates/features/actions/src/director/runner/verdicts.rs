@@ -1,87 +1,36 @@
 //! Decides which targets or services a rule with `trigger: verdicts` acts on.
 
 use std::{
-    collections::{BTreeSet, HashSet},
+    collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
 
 use heartprobe_fleet::Fleet;
 use heartprobe_incidents::text;
 use heartprobe_live::{events::Subject, overview::Overview};
-use heartprobe_time::{Moment, nanos};
+use heartprobe_time::Moment;
 
-use super::{
-    absences::Absences,
-    candidates::{Match, RuleView, SubjectIndex},
-};
+use super::{balancer::BalancerWatch, commands::CommandWatch, view::RuleView};
 use crate::{
-    Action, ActionEvent, ActionRule, Coverage, Orders, Selection,
-    decision::{
-        announcements::RuleVerdicts,
-        observation::Observation,
-        selection::{Candidate, Decision},
-    },
+    ActionEvent, ActionRule, Coverage, Orders,
+    decision::{announcements::RuleVerdicts, limits::Decision, observation::Observation},
+    kinds::rule_targets::RuleTargets,
 };
 
-/// What a decision was based on. It is not made again while all of this stays the same.
-struct Inputs {
-    wait: Option<u64>,
-    matches: Vec<Match>,
-    lingering: Vec<Candidate>,
-    down_in_maintenance: Vec<SubjectIndex>,
-}
-
-impl Inputs {
-    /// Reads the inputs, and returns them with all candidates.
-    fn read(
-        view: &RuleView<'_>,
-        wait: Option<u64>,
-        selection: &Selection,
-    ) -> (Self, Vec<Candidate>) {
-        let matches: Vec<_> = view.matches().collect();
-        let mut unmatched: HashSet<_> = selection.active().iter().collect();
-        let candidates = matches.iter().filter_map(|found| {
-            let candidate = view.candidate(found)?;
-            let is_active = unmatched.remove(&candidate.subject);
-            (is_active || found.has_evidence).then_some(candidate)
-        });
-        let mut candidates: Vec<_> = candidates.collect();
-        let lingering = unmatched
-            .into_iter()
-            .filter_map(|subject| view.lingering(subject));
-        let lingering: Vec<_> = lingering.collect();
-        candidates.extend_from_slice(&lingering);
-        (
-            Self {
-                wait,
-                matches,
-                lingering,
-                down_in_maintenance: view.down_in_maintenance(),
-            },
-            candidates,
-        )
-    }
-
-    fn are_current(&self, view: &RuleView<'_>, wait: Option<u64>) -> bool {
-        let is_same = |last: &Candidate| view.lingering(&last.subject).as_ref() == Some(last);
-        self.wait == wait
-            && view.matches().eq(self.matches.iter().copied())
-            && self.lingering.iter().all(is_same)
-            && self.down_in_maintenance == view.down_in_maintenance()
-    }
+/// A load balancer needs a set of hosts, and a command needs a history.
+enum Decider {
+    Balancer(BalancerWatch),
+    Command(CommandWatch),
 }
 
 /// What a rule has concluded from verdicts.
-#[derive(Default)]
 pub struct VerdictWatch {
-    pub selection: Selection,
+    decider: Decider,
     fleet: Arc<Fleet>,
-    coverage: Coverage,
-    /// Those of the last decision; `None` if the rule has changed since.
-    inputs: Option<Inputs>,
-    absences: Absences,
-    /// The groups that have reached `at_most`.
-    full: BTreeSet<Arc<str>>,
+    /// `None` if the rule has changed.
+    coverage: Option<Coverage>,
+    /// The groups that have reached `at_most`, each with whether none of its hosts is up.
+    full: BTreeMap<Arc<str>, bool>,
     /// How many subjects are skipped because of `at_most` and `per_minute`.
     skipped: [usize; 2],
     /// The same for people. Followers have these too.
@@ -89,8 +38,42 @@ pub struct VerdictWatch {
 }
 
 impl VerdictWatch {
-    pub const fn full(&self) -> &BTreeSet<Arc<str>> {
-        &self.full
+    pub fn new(rule: &ActionRule) -> Self {
+        Self {
+            decider: if rule.action.policy().steers {
+                Decider::Balancer(BalancerWatch::default())
+            } else {
+                Decider::Command(CommandWatch::default())
+            },
+            fleet: Arc::default(),
+            coverage: None,
+            full: BTreeMap::new(),
+            skipped: [0; 2],
+            limit_notes: Vec::new(),
+        }
+    }
+
+    /// Returns the subjects that the rule acts on.
+    pub const fn active(&self) -> &BTreeSet<Subject> {
+        match &self.decider {
+            Decider::Balancer(watch) => watch.active.all(),
+            Decider::Command(watch) => watch.selection.active(),
+        }
+    }
+
+    /// Returns the last result, if the rule is for a load balancer.
+    pub fn targets(&self) -> Option<Arc<RuleTargets>> {
+        match &self.decider {
+            Decider::Balancer(watch) => Some(watch.targets.clone()),
+            Decider::Command(_) => None,
+        }
+    }
+
+    /// Takes the last result of the rule that this one replaces, to tell which hosts are new.
+    pub fn succeed(&mut self, last: Arc<RuleTargets>) {
+        if let Decider::Balancer(watch) = &mut self.decider {
+            watch.targets = last;
+        }
     }
 
     pub const fn skipped(&self) -> [usize; 2] {
@@ -99,7 +82,31 @@ impl VerdictWatch {
 
     /// Has the next poll start afresh, because the rule has changed.
     pub fn reconsider(&mut self) {
-        self.inputs = None;
+        self.coverage = None;
+    }
+
+    /// Notes that the rule is suspended.
+    pub fn pause(&mut self) {
+        self.limit_notes.clear();
+        match &mut self.decider {
+            Decider::Balancer(watch) => watch.reconsider(),
+            Decider::Command(watch) => watch.selection.pause(),
+        }
+    }
+
+    /// Notes that the rule acts on a subject since `since`, or no longer, because of another
+    /// monitor or before a restart.
+    pub fn take_over(&mut self, subject: Subject, since: Option<Moment>, now: Moment) {
+        match &mut self.decider {
+            Decider::Balancer(watch) => {
+                match since {
+                    Some(since) => watch.active.start(subject, since, now),
+                    None => _ = watch.active.end(&subject),
+                }
+                watch.reconsider();
+            }
+            Decider::Command(watch) => watch.selection.take_over(subject, since, now),
+        }
     }
 
     /// Decides which actions start and end. `wait` is for how long a state must last, ns; a monitor that does not lead passes `None`,
@@ -107,70 +114,34 @@ impl VerdictWatch {
     /// decide.
     pub fn decide(
         &mut self,
-        rule: &ActionRule,
+        verdicts: RuleVerdicts<'_>,
         orders: &Orders,
         wait: Option<u64>,
-        overview: &Overview<'_>,
         observation: &Observation,
-        now: Moment,
     ) -> Option<Decision> {
-        if self.inputs.is_none() || !Arc::ptr_eq(&self.fleet, &overview.fleet) {
-            self.fleet = overview.fleet.clone();
-            self.coverage = Coverage::of(&rule.scope, &self.fleet);
-            self.inputs = None;
+        let RuleVerdicts { rule, overview, .. } = verdicts;
+        if !Arc::ptr_eq(&self.fleet, &overview.fleet) {
+            (self.fleet, self.coverage) = (overview.fleet.clone(), None);
         }
-        let view = RuleView {
-            rule,
-            coverage: &self.coverage,
-            overview,
-            observation,
-            now,
-        };
-        if self.selection.is_settled(now)
-            && self.absences.is_empty()
-            && self
-                .inputs
-                .as_ref()
-                .is_some_and(|last| last.are_current(&view, wait))
-        {
-            return None;
-        }
-        let (inputs, mut candidates) = Inputs::read(&view, wait, &self.selection);
-        let downtime = view.downtime(&inputs.down_in_maintenance, &inputs.matches);
-        self.selection.set_downtime(downtime);
-        self.inputs = Some(inputs);
-        if matches!(rule.action, Action::Command(_)) {
-            let held = self.absences.hold(
-                (rule, orders),
-                self.selection.active(),
-                &mut candidates,
-                overview,
-                now,
-            );
-            self.selection.set_absent(held);
-            self.selection.keep_down_subjects(rule.limits);
-        }
-        let flaps = |subject: &Subject| overview.find(subject).is_some_and(|own| own.is_flapping);
-        if !rule.outlasts_flapping() {
-            let active = self.selection.active().iter().filter(|own| flaps(own));
-            let active: Vec<_> = active.cloned().collect();
-            self.selection.flapping.extend(active);
-        }
-        self.selection.flapping.retain(flaps);
-        let groups = &self.coverage.groups;
-        let Some(wait) = wait else {
-            let expected =
-                (self.selection).preview(rule.limits, nanos(rule.wait), groups, candidates, now);
-            self.limit_notes = limit_notes(rule, &expected);
+        let coverage = self.coverage.get_or_insert_with(|| {
+            match &mut self.decider {
+                Decider::Balancer(watch) => watch.reconsider(),
+                Decider::Command(watch) => watch.reconsider(),
+            }
+            Coverage::of(rule, &self.fleet)
+        });
+        let view = RuleView::new(verdicts, coverage, observation);
+        let decision = match &mut self.decider {
+            Decider::Balancer(watch) => watch.decide(&view, orders, wait),
+            Decider::Command(watch) => watch.decide(&view, orders, wait),
+        }?;
+        self.limit_notes = limit_notes(rule, &decision);
+        if wait.is_none() {
             self.full.clear();
             self.skipped = [0; 2];
             return None;
-        };
-        let decision = self
-            .selection
-            .decide(rule.limits, wait, groups, candidates, now);
-        self.warn_of_limit(rule, &decision);
-        self.limit_notes = limit_notes(rule, &decision);
+        }
+        warn_of_limit(rule, coverage, &decision, &mut self.full);
         self.skipped = [
             decision.over_at_most.values().sum(),
             decision.over_per_minute,
@@ -199,7 +170,9 @@ impl VerdictWatch {
             return false;
         }
         // A command may restart the host, so it must not run while the monitor cannot tell that the host is down.
-        if !rule.action.policy().follows_states && !self.selection.has_matched(&subject, wait, now)
+        if let Decider::Command(watch) = &self.decider
+            && !rule.action.policy().follows_states
+            && !watch.selection.has_matched(&subject, wait, now)
         {
             return false;
         }
@@ -212,31 +185,40 @@ impl VerdictWatch {
         let service = service.map(|(_, service)| service);
         rule.has_evidence(observation, (index, service), state, now)
     }
+}
 
-    /// Logs when a group reaches `at_most`, and when it is within the limit again.
-    fn warn_of_limit(&mut self, rule: &ActionRule, decision: &Decision) {
-        let (name, at_most) = (&rule.name, rule.limits.at_most);
-        for (group, more) in &decision.over_at_most {
-            if self.full.contains(group) {
-                continue;
-            }
-            let covered = self.coverage.groups.get(group);
-            if covered.is_some_and(|covered| covered.members == 1) {
-                tracing::error!(rule = %name, %group,
-                    "action {name}: it never acts on the last target of a group, and {group} has only one: write at_most: 100% to act on it"
-                );
-            } else {
-                tracing::error!(rule = %name, %group,
-                    "action {name}: at_most {at_most}% of group {group} is reached; {more} more are left as they are"
-                );
-            }
+/// Logs when a group reaches `at_most`, and when it is within the limit again.
+fn warn_of_limit(
+    rule: &ActionRule,
+    coverage: &Coverage,
+    decision: &Decision,
+    full: &mut BTreeMap<Arc<str>, bool>,
+) {
+    let (name, at_most) = (&rule.name, rule.limits.at_most);
+    let mut before = std::mem::take(full);
+    for (group, more) in &decision.over_at_most {
+        let is_none_up = decision.none_up.contains(group);
+        full.insert(group.clone(), is_none_up);
+        if before.remove(group) == Some(is_none_up) {
+            continue;
         }
-        for group in &self.full {
-            if !decision.over_at_most.contains_key(group) {
-                tracing::info!(rule = %name, %group, "action {name}: group {group} is within at_most {at_most}% again");
-            }
+        let covered = coverage.groups.get(group);
+        if covered.is_some_and(|covered| covered.members == 1) {
+            tracing::error!(rule = %name, %group,
+                "action {name}: it never acts on the last target of a group, and {group} has only one: write at_most: 100% to act on it"
+            );
+        } else if is_none_up {
+            tracing::error!(rule = %name, %group,
+                "action {name}: no host of group {group} is up, so its zombies stay in service"
+            );
+        } else {
+            tracing::error!(rule = %name, %group,
+                "action {name}: at_most {at_most}% of group {group} is reached; {more} more are left as they are"
+            );
         }
-        self.full = decision.over_at_most.keys().cloned().collect();
+    }
+    for group in before.keys() {
+        tracing::info!(rule = %name, %group, "action {name}: group {group} is within at_most {at_most}% again");
     }
 }
 
@@ -244,10 +226,10 @@ impl VerdictWatch {
 fn limit_notes(rule: &ActionRule, decision: &Decision) -> Vec<String> {
     const MAX_GROUPS: usize = 3;
     let (limits, name) = (rule.limits, &rule.name);
-    let noun = if rule.scope.services.is_empty() {
-        "host"
-    } else {
+    let noun = if rule.is_about_services() {
         "service"
+    } else {
+        "host"
     };
     let dry_run = if rule.dry_run { " (dry run)" } else { "" };
     let held_back = |count: usize| {
@@ -256,16 +238,19 @@ fn limit_notes(rule: &ActionRule, decision: &Decision) -> Vec<String> {
         format!("action {name}{dry_run} is held back for {count} {noun}{plural}")
     };
     let mut notes = Vec::new();
-    if !decision.over_at_most.is_empty() {
-        notes.push(format!(
-            "{} of {}: its limit at_most of {}% is reached",
-            held_back(decision.over_at_most.values().sum()),
-            text::names(
-                decision.over_at_most.keys().map(ToString::to_string),
-                MAX_GROUPS
-            ),
-            limits.at_most
-        ));
+    let at_most = format!("its limit at_most of {}% is reached", limits.at_most);
+    let none_up = format!("no {noun} there is up, so zombies stay in service");
+    for (is_none_up, reason) in [(false, at_most), (true, none_up)] {
+        let groups = decision.over_at_most.iter();
+        let groups = groups.filter(|(group, _)| decision.none_up.contains(*group) == is_none_up);
+        let (groups, counts): (Vec<_>, Vec<usize>) = groups.unzip();
+        if !groups.is_empty() {
+            let groups = text::names(groups.iter().map(ToString::to_string), MAX_GROUPS);
+            notes.push(format!(
+                "{} of {groups}: {reason}",
+                held_back(counts.iter().sum())
+            ));
+        }
     }
     if decision.over_per_minute > 0 {
         notes.push(format!(

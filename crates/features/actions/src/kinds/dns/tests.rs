@@ -40,7 +40,7 @@ fn addresses(hosts: u32, out: usize, is_full: bool) -> GroupAddresses {
         active: active
             .map(|(_, target)| Subject::Target(fleet.id_of(target)))
             .collect(),
-        full: if is_full {
+        overrun: if is_full {
             ["Web".into()].into()
         } else {
             BTreeSet::new()

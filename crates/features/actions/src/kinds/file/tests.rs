@@ -43,7 +43,7 @@ fn target(name: &str) -> Target {
 
 fn render(template: &str, fleet: &Fleet) -> Result<String, String> {
     let (file, rule) = rule(Path::new("unused"), template);
-    file.render(&rule, fleet, &BTreeSet::new(), |_| State::Up)
+    file.render(&rule, fleet, &RuleTargets::default(), |_| State::Up)
         .map_err(|error| error.to_string())
 }
 

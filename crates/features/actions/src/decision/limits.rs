@@ -1,0 +1,93 @@
+//! The limits of a rule, and the subjects that it acts on. Pure.
+
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    sync::Arc,
+    time::Duration,
+};
+
+use heartprobe_live::events::Subject;
+use heartprobe_time::Moment;
+
+const MINUTE: Duration = Duration::from_mins(1);
+
+/// The limits on how many targets a rule acts on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ActionLimits {
+    /// The maximum percentage of a group that the rule acts on at a time; 100: no limit.
+    pub at_most: u8,
+    /// How many targets it begins to act on within any minute.
+    pub per_minute: u32,
+}
+
+impl Default for ActionLimits {
+    fn default() -> Self {
+        Self {
+            at_most: 30,
+            per_minute: 60,
+        }
+    }
+}
+
+impl ActionLimits {
+    /// Returns how many of a group's `members` a rule may act on at a time: at least one, but never the last.
+    pub fn limit(self, members: usize) -> usize {
+        if self.at_most >= 100 {
+            return members;
+        }
+        let share = members * usize::from(self.at_most) / 100;
+        share.max(1).min(members.saturating_sub(1))
+    }
+}
+
+/// What has changed.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Decision {
+    /// The rule acts on these from now on.
+    pub started: Vec<Subject>,
+    /// The rule no longer acts on these.
+    pub ended: Vec<Subject>,
+    /// How many more it would act on with `at_most: 100%`, by group.
+    pub over_at_most: BTreeMap<Arc<str>, usize>,
+    /// The groups among these whose zombies stay in service, because no host is up.
+    pub none_up: BTreeSet<Arc<str>>,
+    /// How many more wait because of `per_minute`.
+    pub over_per_minute: usize,
+}
+
+/// The targets and services that a rule acts on. It enforces `per_minute`.
+#[derive(Clone, Debug, Default)]
+pub struct ActiveSubjects {
+    subjects: BTreeSet<Subject>,
+    /// When the rule began to act, within the last minute.
+    starts: VecDeque<Moment>,
+}
+
+impl ActiveSubjects {
+    pub const fn all(&self) -> &BTreeSet<Subject> {
+        &self.subjects
+    }
+
+    /// Forgets the starts that no longer count at `now`. Returns when the next one expires.
+    pub fn expire_starts(&mut self, now: Moment) -> Moment {
+        let is_old = |start: &mut Moment| now >= *start + MINUTE;
+        while self.starts.pop_front_if(is_old).is_some() {}
+        self.starts.front().copied().unwrap_or(now) + MINUTE
+    }
+
+    pub fn may_start(&self, limits: ActionLimits) -> bool {
+        self.starts.len() < limits.per_minute as usize
+    }
+
+    /// Adds a subject whose action began at `since`.
+    pub fn start(&mut self, subject: Subject, since: Moment, now: Moment) {
+        if self.subjects.insert(subject) && now < since + MINUTE {
+            self.starts.push_back(since);
+        }
+    }
+
+    /// Returns whether the rule acted on the subject.
+    pub fn end(&mut self, subject: &Subject) -> bool {
+        self.subjects.remove(subject)
+    }
+}

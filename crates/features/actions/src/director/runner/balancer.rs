@@ -1,0 +1,277 @@
+//! Follows the hosts of a load balancer's rule, and has each group's [`Pool`] planned.
+
+use std::{
+    collections::{BTreeMap, HashMap, HashSet},
+    sync::Arc,
+};
+
+use heartprobe_live::events::Subject;
+use heartprobe_time::nanos;
+use heartprobe_verdicts::verdict::State;
+
+use super::{
+    sightings::{new_hosts, sighting},
+    view::{RuleView, SubjectIndex},
+};
+use crate::{
+    Action, Orders,
+    decision::{
+        announcements::RuleVerdicts,
+        drain::{Health, Placement, Pool},
+        limits::{ActiveSubjects, Decision},
+        standing::Standing,
+    },
+    kinds::rule_targets::RuleTargets,
+};
+
+/// A host, or a service for `haproxy` with `services`, that is not simply up and in service.
+struct Member {
+    subject: Subject,
+    /// `None` while it may be in an unread list.
+    index: Option<SubjectIndex>,
+    standing: Standing,
+}
+
+#[derive(Default)]
+pub struct BalancerWatch {
+    pub active: ActiveSubjects,
+    /// In the order of their indexes.
+    members: Vec<Member>,
+    /// Whether the members agree with the fleet, the rule and the active subjects.
+    is_synced: bool,
+    /// How many members of each group flap.
+    flapping: HashMap<Arc<str>, usize>,
+    /// That of the last decision.
+    wait: Option<u64>,
+    /// Whether `per_minute` has deferred a start.
+    is_throttled: bool,
+    /// The last result, or that of the rule which this one replaces.
+    pub targets: Arc<RuleTargets>,
+}
+
+impl BalancerWatch {
+    pub const fn reconsider(&mut self) {
+        self.is_synced = false;
+    }
+
+    /// See [`VerdictWatch::decide`](super::verdicts::VerdictWatch::decide).
+    pub fn decide(
+        &mut self,
+        view: &RuleView<'_>,
+        orders: &Orders,
+        wait: Option<u64>,
+    ) -> Option<Decision> {
+        let RuleVerdicts { rule, now, .. } = view.verdicts;
+        let suspects = view.suspects();
+        let mut decision = Decision::default();
+        let is_stale = !self.is_synced || self.wait != wait;
+        if is_stale {
+            decision.ended = self.sync(view, orders, &suspects);
+            (self.is_synced, self.wait) = (true, wait);
+        }
+        let has_changed = self.observe(view, suspects, wait.unwrap_or_else(|| nanos(rule.wait)));
+        self.active.expire_starts(now);
+        let may_resume = self.is_throttled && self.active.may_start(rule.limits);
+        if !is_stale && !has_changed && !may_resume {
+            return None;
+        }
+        // A follower only works out what its leader presumably decides.
+        let mut active = self.active.clone();
+        let targets = self.plan(view, &mut active, &mut decision);
+        if wait.is_some() {
+            self.is_throttled = decision.over_per_minute > 0;
+            self.active = active;
+            for member in &mut self.members {
+                member.standing.host.is_out = self.active.all().contains(&member.subject);
+            }
+        }
+        if !targets.is_same(&self.targets) {
+            self.targets = targets.into();
+        }
+        Some(decision)
+    }
+
+    /// Finds the members in the fleet, and adds the active subjects and the new hosts. Returns the
+    /// active subjects that the rule no longer covers.
+    fn sync(
+        &mut self,
+        view: &RuleView<'_>,
+        orders: &Orders,
+        suspects: &[SubjectIndex],
+    ) -> Vec<Subject> {
+        let fleet = &view.verdicts.overview.fleet;
+        let known = self.members.drain(..);
+        let mut standings: BTreeMap<_, _> = known
+            .map(|member| (member.subject, member.standing))
+            .collect();
+        for subject in self.active.all() {
+            let standing = standings.entry(subject.clone()).or_default();
+            if standing.host.claim.is_none() && standing.host.health.may_serve() {
+                *standing = Standing::of_drained_host(orders.newest(subject).map(|order| order.to));
+            }
+        }
+        for subject in new_hosts(view, &self.targets, suspects) {
+            standings
+                .entry(subject)
+                .or_insert_with(Standing::of_new_host);
+        }
+        let mut gone = Vec::new();
+        for (subject, mut standing) in standings {
+            standing.host.is_out = self.active.all().contains(&subject);
+            let index = SubjectIndex::find(&subject, fleet);
+            let may_be_unread =
+                standing.host.is_out && fleet.is_incomplete(&subject.target().group);
+            if index.map_or(may_be_unread, |index| view.covers(index)) {
+                self.members.push(Member {
+                    subject,
+                    index,
+                    standing,
+                });
+            } else if standing.host.is_out {
+                gone.push(subject);
+            }
+        }
+        self.members.sort_by_key(|member| member.index);
+        gone
+    }
+
+    /// Looks at the members and the `suspects`. Returns whether any group has changed.
+    fn observe(&mut self, view: &RuleView<'_>, mut suspects: Vec<SubjectIndex>, wait: u64) -> bool {
+        let (fleet, now) = (&view.verdicts.overview.fleet, view.verdicts.now);
+        suspects.extend(self.members.iter().filter_map(|member| member.index));
+        suspects.sort();
+        suspects.dedup();
+        let flapping = if self.active.all().is_empty() {
+            HashSet::new()
+        } else {
+            view.flapping()
+        };
+        let mut by_group = HashMap::new();
+        for subject in flapping.iter().filter_map(|index| index.subject(fleet)) {
+            *by_group.entry(subject.target().group.clone()).or_default() += 1;
+        }
+        let mut has_changed = std::mem::replace(&mut self.flapping, by_group) != self.flapping;
+
+        let unlisted = self
+            .members
+            .partition_point(|member| member.index.is_none());
+        let mut known = self.members.split_off(unlisted).into_iter().peekable();
+        for reading in suspects.into_iter().filter_map(|index| view.read(index)) {
+            let index = Some(reading.index);
+            let member = known.next_if(|member| member.index == index);
+            let last = member
+                .as_ref()
+                .map(|member| member.standing)
+                .unwrap_or_default();
+            let seen = sighting(view, &reading, flapping.contains(&reading.index), wait);
+            let standing = last.after(seen, wait, now);
+            has_changed |= standing != last && !(standing.is_plain() && member.is_none());
+            if !standing.is_plain() {
+                let subject = member.map(|member| member.subject);
+                let subject = subject.or_else(|| reading.index.subject(fleet));
+                self.members.extend(subject.map(|subject| Member {
+                    subject,
+                    index,
+                    standing,
+                }));
+            }
+        }
+        has_changed
+    }
+
+    /// Plans each group, and applies the result to the `active` subjects.
+    fn plan(
+        &mut self,
+        view: &RuleView<'_>,
+        active: &mut ActiveSubjects,
+        decision: &mut Decision,
+    ) -> RuleTargets {
+        let RuleVerdicts {
+            rule,
+            overview,
+            now,
+        } = view.verdicts;
+        let mut targets = RuleTargets {
+            fleet: Some(overview.fleet.clone()),
+            ..RuleTargets::default()
+        };
+        let mut groups = BTreeMap::<_, Vec<_>>::new();
+        for member in &mut self.members {
+            groups
+                .entry(member.subject.target().group.clone())
+                .or_default()
+                .push(member);
+        }
+        for (group, members) in groups {
+            let covered = view
+                .coverage
+                .groups
+                .get(&group)
+                .copied()
+                .unwrap_or_default();
+            let hosts = members
+                .iter()
+                .map(|member| (&member.subject, member.standing.host));
+            let pool = Pool {
+                size: covered.members + members.partition_point(|member| member.index.is_none()),
+                flapping: self.flapping.get(&group).copied().unwrap_or(0),
+                is_incomplete: covered.is_incomplete,
+                hosts: hosts.collect(),
+            };
+            let (plan, mut held_back) = (pool.plan(rule.limits), 0);
+            for (member, placement) in members.into_iter().zip(plan.placements) {
+                let Member {
+                    subject, standing, ..
+                } = member;
+                match (placement == Placement::Out, standing.host.is_out) {
+                    (true, false) if active.may_start(rule.limits) => {
+                        active.start(subject.clone(), now, now);
+                        decision.started.push(subject.clone());
+                    }
+                    (true, false) => decision.over_per_minute += 1,
+                    (false, true) => decision.ended.push(subject.clone()),
+                    _ => {}
+                }
+                held_back += usize::from(placement == Placement::HeldBack);
+                if placement == Placement::HeldBack
+                    && !plan.may_serve
+                    && standing.host.health == Health::Zombie
+                {
+                    decision.none_up.insert(group.clone());
+                }
+                // Without a host that is up, a new one is as good as any.
+                standing.is_new &= plan.may_serve;
+                if standing.is_new {
+                    targets.unheard.insert(subject.clone());
+                } else if matches!(rule.action, Action::AgentCheck(_))
+                    && is_tolerated(*standing, placement)
+                {
+                    targets.tolerated.insert(subject.clone());
+                }
+            }
+            targets
+                .overrun
+                .extend(plan.is_overrun.then(|| group.clone()));
+            decision
+                .over_at_most
+                .extend((held_back > 0).then_some((group, held_back)));
+        }
+        for subject in &decision.ended {
+            active.end(subject);
+        }
+        targets.active.clone_from(active.all());
+        targets
+    }
+}
+
+/// See [`RuleTargets::tolerated`]. A zombie is left as it is until its verdict is fresh.
+fn is_tolerated(standing: Standing, placement: Placement) -> bool {
+    let (host, reason) = (standing.host, standing.reason.map(|(reason, _)| reason));
+    match placement {
+        Placement::Out => false,
+        Placement::HeldBack => host.health != Health::Dead || reason != Some(State::Dead.into()),
+        Placement::InService => {
+            host.health == Health::Zombie && (host.may_leave || reason.is_none())
+        }
+    }
+}

@@ -1,0 +1,178 @@
+//! Finds the candidates for a command or a webhook, and has its [`Selection`] decide.
+
+use std::collections::HashSet;
+
+use heartprobe_live::{events::Subject, parent_windows::ParentWindows};
+use heartprobe_time::nanos;
+use heartprobe_verdicts::verdict::State;
+
+use super::{
+    absences::Absences,
+    view::{RuleReading, RuleView, SubjectIndex},
+};
+use crate::{
+    Action, Orders, ReportedState,
+    decision::{
+        announcements::RuleVerdicts,
+        limits::Decision,
+        selection::{Candidate, Candidates, Selection},
+    },
+};
+
+/// What a decision was based on. It is not made again while all of this stays the same.
+struct Inputs {
+    wait: Option<u64>,
+    /// Each with whether the window of a parent covers it.
+    matches: Vec<(RuleReading, bool)>,
+    lingering: Candidates,
+}
+
+#[derive(Default)]
+pub struct CommandWatch {
+    pub selection: Selection,
+    /// Those of the last decision; `None` if the rule or the fleet has changed since.
+    inputs: Option<Inputs>,
+    absences: Absences,
+}
+
+impl CommandWatch {
+    pub fn reconsider(&mut self) {
+        self.inputs = None;
+    }
+
+    /// See [`VerdictWatch::decide`](super::verdicts::VerdictWatch::decide).
+    pub fn decide(
+        &mut self,
+        view: &RuleView<'_>,
+        orders: &Orders,
+        wait: Option<u64>,
+    ) -> Option<Decision> {
+        let RuleVerdicts {
+            rule,
+            overview,
+            now,
+        } = view.verdicts;
+        let parents = ParentWindows::of(overview);
+        let readings = view
+            .suspects()
+            .into_iter()
+            .filter_map(|index| view.read(index));
+        let matches = readings.filter(|reading| reading.reason.is_some());
+        let matches = matches.map(|reading| (reading, parents.cover(overview, reading.host)));
+        let matches: Vec<_> = matches.collect();
+        let is_current = |last: &Inputs| {
+            let is_same =
+                |(subject, last): &(_, _)| lingering(view, subject).as_ref() == Some(last);
+            last.wait == wait && last.matches == matches && last.lingering.iter().all(is_same)
+        };
+        let is_settled = self.selection.is_settled(now) && self.absences.is_empty();
+        if is_settled && self.inputs.as_ref().is_some_and(is_current) {
+            return None;
+        }
+
+        let mut unmatched: HashSet<_> = self.selection.active().iter().collect();
+        let candidates = matches.iter().filter_map(|(reading, is_covered)| {
+            let subject = reading.index.subject(&overview.fleet)?;
+            (unmatched.remove(&subject) || reading.has_evidence)
+                .then(|| (subject, matching(view, reading, *is_covered)))
+        });
+        let mut candidates: Candidates = candidates.collect();
+        let lingering = (unmatched.into_iter())
+            .filter_map(|subject| Some((subject.clone(), lingering(view, subject)?)));
+        let lingering: Candidates = lingering.collect();
+        candidates.extend_from_slice(&lingering);
+        self.inputs = Some(Inputs {
+            wait,
+            matches,
+            lingering,
+        });
+
+        let (selection, groups) = (&mut self.selection, &view.coverage.groups);
+        if matches!(rule.action, Action::Command(_)) {
+            let active = selection.active();
+            (self.absences).hold((rule, orders), active, &mut candidates, overview, now);
+            selection.outlasts_shrinking = true;
+        }
+        selection.follow_flapping(|subject| {
+            !rule.outlasts_flapping()
+                && overview
+                    .find(subject)
+                    .is_some_and(|known| known.is_flapping)
+        });
+        if let Some(wait) = wait {
+            return Some(selection.decide(rule.limits, wait, groups, &candidates, now));
+        }
+        let (mut leader, wait) = (selection.clone(), nanos(rule.wait));
+        selection.watch(wait, groups, &candidates, now);
+        Some(leader.decide(rule.limits, wait, groups, &candidates, now))
+    }
+}
+
+fn matching(view: &RuleView<'_>, reading: &RuleReading, is_covered_by_parent: bool) -> Candidate {
+    let RuleVerdicts { rule, now, .. } = view.verdicts;
+    let in_maintenance = reading.in_window || is_covered_by_parent;
+    // The selection remembers when it first saw a condition.
+    let since = if reading.reason == Some(ReportedState::Lossy) {
+        now
+    } else {
+        reading.verdict.since()
+    };
+    Candidate {
+        since: (!rule.waits(in_maintenance)).then_some(since),
+        is_planned: in_maintenance && rule.states.contains(&ReportedState::Maintenance),
+        is_down_in_window: is_down_in_window(view, reading),
+        ..Candidate::default()
+    }
+}
+
+/// An active subject that no longer matches stays a candidate while it is not up, flaps, or may be
+/// in an unread list.
+fn lingering(view: &RuleView<'_>, subject: &Subject) -> Option<Candidate> {
+    let RuleVerdicts {
+        rule,
+        overview,
+        now,
+    } = view.verdicts;
+    let (fleet, group) = (&overview.fleet, &subject.target().group);
+    let Some(index) = SubjectIndex::find(subject, fleet) else {
+        return fleet.is_incomplete(group).then(Candidate::default);
+    };
+    let reading = view.read(index)?;
+    // A target that is no longer judged would never be seen to recover.
+    if !view.covers(index) || !fleet.judges(reading.host) {
+        return None;
+    }
+    let may_be_zombie = !rule.is_about_services()
+        && rule.lists(State::Zombie)
+        && (view.verdicts.has_dead_service(reading.host)
+            || view.verdicts.has_unheard_service(reading.host));
+    let is_up = reading.verdict.state().is_up() && !may_be_zombie;
+    let flaps = || {
+        rule.outlasts_flapping()
+            && overview
+                .find(subject)
+                .is_some_and(|known| known.is_flapping)
+    };
+    let recovery = view
+        .coverage
+        .groups
+        .get(group)
+        .map_or(0, |group| group.recovery);
+    (!is_up || flaps()).then(|| Candidate {
+        is_up: is_up && now.since(reading.verdict.since()) >= recovery,
+        is_down_in_window: is_down_in_window(view, &reading),
+        ..Candidate::default()
+    })
+}
+
+fn is_down_in_window(view: &RuleView<'_>, reading: &RuleReading) -> bool {
+    reading.in_window
+        && match reading.verdict.state() {
+            State::Dead | State::Zombie => true,
+            // A zombie that is switched off passes through this state.
+            State::Critical if matches!(reading.index, SubjectIndex::Target(_)) => {
+                view.verdicts.has_dead_service(reading.host)
+            }
+            _ => false,
+        }
+}

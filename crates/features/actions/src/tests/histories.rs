@@ -1,0 +1,303 @@
+//! Short histories of windows, failures and lost verdicts.
+
+use State::{Critical, Dead, Pending, Unknown, Up, Zombie};
+use heartprobe_fleet::{Probe, TargetId, UnreadList};
+use heartprobe_live::events::Subject;
+
+use super::{pool::*, *};
+
+fn webhook() -> ActionRule {
+    rule(Action::Webhook(Webhook {
+        client: heartprobe_http::HttpClient::default(),
+        urls: vec!["https://example.org/".parse().unwrap()],
+        secrets: Vec::new(),
+        headers: Vec::new(),
+        body: None,
+        format: None,
+        timeout: Duration::ZERO,
+    }))
+}
+
+fn haproxy() -> ActionRule {
+    rule(Action::Haproxy(Haproxy {
+        socket: "/run/haproxy/admin.sock".into(),
+        server: Template::parse("{{ group }}/{{ target }}").unwrap(),
+    }))
+}
+
+/// A step of a history.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Step {
+    Toggle(u32),
+    ToggleWindow,
+}
+
+/// Returns the hosts that a rule acts on after each step. Only host 0 gets windows.
+fn play(rule: &ActionRule, size: u32, steps: &[Step]) -> Vec<(Vec<String>, [bool; 3])> {
+    let mut pool = Pool::sized(size, rule.clone());
+    let (mut is_dead, mut in_window) = ([false; 3], false);
+    let step = |step: &Step| {
+        match *step {
+            Step::Toggle(host) => {
+                is_dead[host as usize] ^= true;
+                pool.set(host, [if is_dead[host as usize] { Dead } else { Up }; 2]);
+            }
+            Step::ToggleWindow => {
+                in_window ^= true;
+                pool.set_window(0, in_window);
+            }
+        }
+        // A recovered host keeps its place for a while.
+        for _ in 0..2 {
+            pool.now = pool.now + 20_000 * MS;
+            pool.starts(1);
+        }
+        (pool.active(0), is_dead)
+    };
+    steps.iter().map(step).collect()
+}
+
+#[test]
+fn window_neither_takes_nor_ends_the_action_of_another_host() {
+    for (size, failing) in [(2, 2), (7, 3)] {
+        let choices = (0..failing).map(Step::Toggle).chain([Step::ToggleWindow]);
+        let choices: Vec<_> = choices.collect();
+        for (rule, number) in [command(&["undo"]), webhook()]
+            .iter()
+            .flat_map(|rule| (0..choices.len().pow(5)).map(move |number| (rule, number)))
+        {
+            let choose = |position| choices[number / choices.len().pow(position) % choices.len()];
+            let steps = [0, 1, 2, 3, 4].map(choose);
+            let (mut before, mut in_window) = (Vec::new(), false);
+            for (step, (active, is_dead)) in steps.iter().zip(play(rule, size, &steps)) {
+                in_window ^= *step == Step::ToggleWindow;
+                let dead = (0..3).filter(|&host| is_dead[host]);
+                for host in dead.clone().map(|host| host.to_string()) {
+                    assert!(
+                        active.contains(&host) || !before.contains(&host),
+                        "{steps:?}"
+                    );
+                }
+                let due = dead.filter(|&host| host > 0 || !in_window);
+                let served = due
+                    .clone()
+                    .filter(|host| active.contains(&host.to_string()));
+                let places = rule.limits.limit(size as usize);
+                assert!(
+                    served.count() >= due.count().min(places),
+                    "{steps:?}: {active:?}"
+                );
+                before = active;
+            }
+        }
+    }
+}
+
+#[test]
+fn drained_zombie_returns_only_when_its_service_is_heard() {
+    let unheard = [
+        [Pending, Pending],
+        [Up, Pending],
+        [Up, Unknown],
+        [Up, Dead],
+        [Unknown, Unknown],
+    ];
+    for rule in [balancer(), haproxy(), command(&["undo"])] {
+        for (first, second) in unheard
+            .iter()
+            .flat_map(|first| unheard.map(|next| (*first, next)))
+        {
+            for is_killed in [false, true] {
+                let mut pool = Pool::sized(4, rule.clone());
+                pool.set(0, [Zombie, Dead]);
+                assert_eq!(pool.active(1), ["0"]);
+                if is_killed {
+                    pool.restart();
+                    assert_eq!(pool.active(1), ["0"]);
+                    (1..4).for_each(|host| pool.set(host, [Up, Up]));
+                }
+                for states in [first, second] {
+                    pool.set(0, states);
+                    assert_eq!(pool.active(20), ["0"], "{first:?}, {second:?}, {is_killed}");
+                }
+                pool.set(0, [Up, Up]);
+                assert_eq!(pool.active(1), NOTHING);
+            }
+        }
+    }
+}
+
+#[test]
+fn new_leader_keeps_the_rank_of_a_zombie_without_a_verdict() {
+    let mut rule = haproxy();
+    rule.states.push(ReportedState::Maintenance);
+    let mut leader = Pool::sized(4, rule.clone());
+    leader.set(1, [Zombie, Dead]);
+    assert_eq!(leader.active(1), ["1"]);
+
+    let (mut follower, shared) = (Pool::sized(4, rule.clone()), Arc::<SharedOrders>::default());
+    follower.actor.runner = RuleRunner::new(0, rule.into(), shared.clone());
+    follower.set(1, [Unknown, Unknown]);
+    follower.set(2, [Dead, Dead]);
+    follower.set_window(0, true);
+    assert_eq!(follower.active(1), NOTHING);
+    for orders in leader.actor.runner.save().unwrap() {
+        shared.merge(orders);
+    }
+    assert_eq!(follower.active(1), ["1"]);
+    follower.actor.runner.leads = true;
+    assert_eq!(follower.active(60), ["1"]);
+    follower.set(1, [Up, Up]);
+    assert_eq!(follower.active(60), ["2"]);
+}
+
+#[test]
+fn hosts_of_an_unread_list_stay_drained() {
+    let mut rule = balancer_with_windows();
+    rule.limits.at_most = 50;
+    let mut pool = Pool::new(rule);
+    pool.set(3, [Zombie, Dead]);
+    pool.set(4, [Dead, Dead]);
+    pool.set(5, [Critical, Critical]);
+    assert_eq!(pool.active(20), ["3", "4", "5"]);
+    pool.restart();
+    let unread = UnreadList {
+        group: "web".into(),
+        source: "web.json".into(),
+        is_loading: true,
+    };
+    pool.actor.live.fleet.store(Arc::new(Fleet {
+        unread: [unread].into(),
+        ..fleet("web", 1, Probe::Heartprobe)
+    }));
+    assert_eq!(pool.active(60), ["3", "4", "5"]);
+    let without_one = fleet("web", 5, Probe::Heartprobe);
+    pool.actor.live.fleet.store(without_one.into());
+    assert_eq!(pool.active(1), ["3", "4"]);
+}
+
+#[test]
+fn shared_failure_drains_no_host_and_leaves_none_out_for_flapping() {
+    let mut rule = balancer();
+    rule.limits.at_most = 50;
+    let mut pool = Pool::new(rule);
+    for outage in 1..=3 {
+        for host in 0..SIZE {
+            if outage == 3 {
+                pool.set_flapping(host);
+            }
+            pool.set(host, [Zombie, Dead]);
+            pool.starts(1);
+        }
+        assert_eq!(pool.active(1), NOTHING);
+        for host in (0..SIZE).rev() {
+            pool.set(host, [Up, Up]);
+            pool.starts(1);
+        }
+        assert_eq!(pool.active(1), NOTHING);
+    }
+}
+
+#[test]
+fn flapping_host_stays_out_until_its_capacity_is_needed() {
+    let needs: [fn(&Pool); 4] = [
+        |pool| pool.set(1, [Zombie, Dead]),
+        |pool| pool.set(1, [Dead, Dead]),
+        |pool| pool.cut_off(1),
+        |pool| (1..3).for_each(|host| pool.set_flapping(host)),
+    ];
+    for need in needs {
+        let mut rule = balancer();
+        rule.limits.at_most = 50;
+        let mut pool = Pool::new(rule);
+        pool.set_flapping(0);
+        pool.set(0, [Zombie, Dead]);
+        pool.starts(1);
+        pool.set(0, [Up, Up]);
+        assert_eq!(pool.active(60), ["0"]);
+        need(&pool);
+        assert!(!pool.active(1).contains(&"0".to_owned()));
+    }
+}
+
+#[test]
+fn later_window_does_not_take_the_place_of_an_earlier_one() {
+    let mut pool = Pool::new(balancer_with_windows());
+    for host in [5, 3, 0] {
+        pool.set_window(host, true);
+        assert_eq!(pool.active(1), ["5"]);
+    }
+    pool.set_window(5, false);
+    assert_eq!(pool.active(1), ["3"]);
+}
+
+/// Returns the hosts that a file or DNS would leave out, among the first `size` of a group.
+fn excluded(pool: &mut Pool, group: &str, size: u32) -> Vec<u32> {
+    pool.starts(1);
+    let subject = |host: u32| {
+        Subject::Target(TargetId {
+            group: group.into(),
+            target: host.to_string().into(),
+        })
+    };
+    (0..size)
+        .filter(|&host| pool.targets().excludes(&subject(host)))
+        .collect()
+}
+
+#[test]
+fn new_host_serves_only_after_its_services_are_heard() {
+    let mut pool = Pool::sized(4, balancer());
+    pool.set(0, [Zombie, Dead]);
+    pool.starts(1);
+    pool.actor
+        .live
+        .fleet
+        .store(fleet("web", 5, Probe::Heartprobe).into());
+    pool.set_side_service(4, Up);
+    for states in [[Pending, Pending], [Up, Pending], [Zombie, Dead]] {
+        pool.set(4, states);
+        assert_eq!(excluded(&mut pool, "web", 5), [0, 4], "{states:?}");
+        assert_eq!(pool.answer(4), "");
+    }
+    pool.set(4, [Up, Up]);
+    assert_eq!(excluded(&mut pool, "web", 5), [0]);
+}
+
+#[test]
+fn new_host_serves_if_no_other_is_up() {
+    let mut pool = Pool::sized(2, balancer());
+    pool.starts(1);
+    pool.actor
+        .live
+        .fleet
+        .store(fleet("web", 3, Probe::Heartprobe).into());
+    assert_eq!(excluded(&mut pool, "web", 3), [2]);
+    (0..2).for_each(|host| pool.set(host, [Zombie, Dead]));
+    assert_eq!(excluded(&mut pool, "web", 3), [0; 0]);
+}
+
+#[test]
+fn renamed_group_keeps_only_its_zombie_out() {
+    for is_new_rule in [false, true] {
+        let mut rule = balancer();
+        rule.scope.groups.push("shop".into());
+        let mut pool = Pool::sized(4, rule.clone());
+        pool.set(1, [Zombie, Dead]);
+        assert_eq!(excluded(&mut pool, "web", 4), [1]);
+        if is_new_rule {
+            let last = pool.targets();
+            pool.actor.runner = RuleRunner::new(1, rule.into(), Arc::default());
+            pool.actor.runner.leads = true;
+            pool.actor.runner.verdicts.succeed(last);
+        }
+        pool.actor
+            .live
+            .fleet
+            .store(fleet("shop", 4, Probe::Heartprobe).into());
+        for states in [[Pending, Pending], [Up, Pending]] {
+            (0..4).for_each(|host| pool.set(host, states));
+            assert_eq!(excluded(&mut pool, "shop", 4), [1]);
+        }
+    }
+}
