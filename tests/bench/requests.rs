@@ -1,12 +1,12 @@
 //! The part `requests`: how many requests fail behind a load balancer, with the guide's set-up and
-//! without heartprobe. Each event has its own shop, and all play at the same time.
+//! without heartprobe. Each event has its own shop, and those of a table play at the same time.
 
 use std::{
     thread,
     time::{Duration, Instant},
 };
 
-use heartprobe_tests::shop::{Balancer, Shop, ShopEvent};
+use heartprobe_tests::shop::{Balancer, Shop, ShopEvent, ShopPlan};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::{Plan, table};
@@ -18,6 +18,12 @@ const BALANCERS: [(Balancer, &str); 5] = [
     (Balancer::Nginx, "nginx by the guide"),
     (Balancer::NginxAlone, "nginx alone"),
 ];
+
+/// Hosts of a limited capacity cannot be shared, so each of these gets its own shop.
+const LOADED_BALANCERS: usize = 2;
+
+/// The loads, as percentages of the capacity.
+const LOADS: [u32; 2] = [60, 85];
 
 /// Long enough for a dead host to page.
 const LENGTH: Duration = Duration::from_secs(170);
@@ -38,26 +44,67 @@ pub fn run(_: &Plan) {
             ..files
         },
     );
-    eprintln!("measuring failed requests: about four minutes");
-    let outcomes = ["requests each", "drained", "restarts", "pages", "jobs held"];
-    let mut table = table::new(&[&["event"][..], &BALANCERS.map(|own| own.1), &outcomes].concat());
-    thread::scope(|scope| {
-        let plays = ShopEvent::ALL.map(|(event, name)| {
-            thread::sleep(STAGGER);
-            (name, scope.spawn(move || play(event)))
-        });
-        for (name, play) in plays {
-            let figures = play.join().expect("the event plays");
-            let figures = figures.iter().map(ToString::to_string);
-            table.add_row([name.to_owned()].into_iter().chain(figures));
-        }
-    });
-    println!("Failed requests, with six hosts and 20 requests a second:\n\n{table}\n");
+    eprintln!("measuring failed requests: about eight minutes");
+    without_limit();
+    under_load();
 }
 
-/// Returns the figures of one row.
-fn play(event: ShopEvent) -> Vec<usize> {
-    let mut shop = Shop::start(&BALANCERS.map(|own| own.0));
+fn without_limit() {
+    let outcomes = ["requests each", "drained", "restarts", "pages", "jobs held"];
+    let mut table =
+        table::new(&[&["event"][..], &BALANCERS.map(|(_, name)| name), &outcomes].concat());
+    let balancers = BALANCERS.map(|(balancer, _)| balancer);
+    let rows = play_all(ShopEvent::ALL.map(|(event, _)| (event, event.plan(), &balancers[..])));
+    for ((_, name), figures) in ShopEvent::ALL.into_iter().zip(rows) {
+        let figures = figures.iter().map(ToString::to_string);
+        table.add_row([name.to_owned()].into_iter().chain(figures));
+    }
+    println!("Failed requests, with 20 requests a second:\n\n{table}\n");
+}
+
+fn under_load() {
+    let (balancers, names): (Vec<_>, Vec<_>) =
+        BALANCERS[..LOADED_BALANCERS].iter().copied().unzip();
+    let mut table = table::new(&[&["event", "load"][..], &names, &["requests each"]].concat());
+    let rows = ShopEvent::UNDER_LOAD
+        .iter()
+        .flat_map(|event| LOADS.map(|load| (event, load)));
+    let shops = rows.clone().flat_map(|(&(event, _), load)| {
+        let plan = ShopPlan {
+            load: Some(load),
+            ..event.plan()
+        };
+        balancers
+            .chunks(1)
+            .map(move |balancer| (event, plan, balancer))
+    });
+    for (((_, name), load), shops) in rows.zip(play_all(shops).chunks(LOADED_BALANCERS)) {
+        let figures = shops.iter().map(|figures| figures[0]).chain([shops[0][1]]);
+        let row = [(*name).to_owned(), format!("{load} %")].into_iter();
+        table.add_row(row.chain(figures.map(|figure| figure.to_string())));
+    }
+    println!("Failed requests, with hosts that serve ten requests a second:\n\n{table}\n");
+}
+
+fn play_all<'a>(
+    shops: impl IntoIterator<Item = (ShopEvent, ShopPlan, &'a [Balancer])>,
+) -> Vec<Vec<usize>> {
+    thread::scope(|scope| {
+        let plays = shops.into_iter().map(|(event, plan, balancers)| {
+            thread::sleep(STAGGER);
+            scope.spawn(move || play(event, &plan, balancers))
+        });
+        let plays: Vec<_> = plays.collect();
+        let figures = plays
+            .into_iter()
+            .map(|play| play.join().expect("the event plays"));
+        figures.collect()
+    })
+}
+
+/// Returns the failed requests of each balancer, and then the outcomes.
+fn play(event: ShopEvent, plan: &ShopPlan, balancers: &[Balancer]) -> Vec<usize> {
+    let mut shop = Shop::start(plan, balancers);
     let start = Instant::now();
     thread::sleep(STAGGER);
     event.play(&mut shop);

@@ -8,24 +8,28 @@ mod files;
 pub mod guide;
 mod host;
 mod load;
+mod manager;
+mod plan;
 
 use std::{
     collections::BTreeSet,
-    rc::Rc,
     sync::{Arc, Mutex},
     thread,
     time::Duration,
 };
 
 pub use self::{
-    balancers::Balancer, events::ShopEvent, files::HOSTS, host::WebHost, load::RequestCount,
+    application::Mode, balancers::Balancer, events::ShopEvent, files::HOSTS, host::WebHost,
+    load::RequestCount, plan::ShopPlan,
 };
 use self::{
     files::Files,
-    host::{SWITCH, plug_in},
+    host::{LOG_PORT, SWITCH, plug_in},
     load::Load,
+    plan::RACK_SWITCH,
 };
 use crate::{
+    http,
     net::Namespace,
     process::{Process, eventually},
     worker::{NAP, Worker, locked},
@@ -49,27 +53,32 @@ pub struct Shop {
     ever_drained: Arc<Mutex<BTreeSet<String>>>,
     monitor: Option<Process>,
     monitor_machine: Namespace,
-    /// `web-1` to `web-6`.
-    pub hosts: [WebHost; 6],
-    files: Rc<Files>,
+    log_server: Option<Worker>,
+    rack_switch: Option<Namespace>,
+    /// From `web-1` on.
+    pub hosts: Vec<WebHost>,
+    files: Arc<Files>,
 }
 
 impl Shop {
-    /// Starts everything, with 20 requests a second to each balancer. These must include
-    /// [`Balancer::Haproxy`].
-    pub fn start(balancers: &[Balancer]) -> Self {
-        let (lan, files) = (Namespace::new(), Rc::new(Files::new()));
+    /// Starts everything. Each balancer gets the plan's requests.
+    pub fn start(plan: &ShopPlan, balancers: &[Balancer]) -> Self {
+        let (lan, files) = (Namespace::new(), Arc::new(Files::new()));
         lan.ip(&format!(
             "link add {SWITCH} up address 02:00:00:00:00:01 type bridge"
         ));
         lan.ip(&format!("addr add 192.0.2.1/24 dev {SWITCH}"));
         let monitor_machine = plug_in(&lan, "mon-1", "192.0.2.5");
-        let hosts = HOSTS.map(|name| WebHost::start(name, &lan, &files));
+        let log_server = http::serve(&lan, ([192, 0, 2, 1], LOG_PORT).into(), drop);
+        let hosts = plan.hosts().iter();
+        let hosts = hosts
+            .map(|name| WebHost::start(name, &lan, &files, plan))
+            .collect();
+        let rack_switch = plan
+            .has_rack
+            .then(|| plug_in(&lan, "switch-b", RACK_SWITCH));
         let nginx = guide::block("actions", "template: nginx").replace("actions:\n", "");
-        files.write(
-            "heartprobe.yml",
-            &(guide::block("services", "actions:") + &nginx + PAGER),
-        );
+        files.write("heartprobe.yml", &(plan.config() + &nginx + PAGER));
         let mut run = files.command("heartprobe");
         run.args([
             "run",
@@ -84,22 +93,26 @@ impl Shop {
             ever_drained: Arc::default(),
             monitor: Some(Process::start(&monitor_machine, &mut run)),
             monitor_machine,
+            log_server: Some(log_server),
+            rack_switch,
             hosts,
             files,
         };
         shop.until("the rules run", |shop| {
             shop.files.path("upstreams.conf").exists()
         });
-        let started = balancers.iter().map(|own| own.start(&lan, &shop.files));
+        let started = balancers
+            .iter()
+            .map(|balancer| balancer.start(&lan, &shop.files, plan));
         shop.workers.extend(started);
         thread::sleep(WARM_UP);
         shop.until("all services are up", |shop| {
-            shop.status().contains("12 up")
+            shop.status().contains(&format!("{} up", plan.services()))
         });
         shop.watch_haproxy();
         shop.loads = balancers
             .iter()
-            .map(|own| Load::start(&lan, own.front()))
+            .map(|balancer| Load::start(&lan, balancer.front(), plan.requests_per_second()))
             .collect();
         shop
     }
@@ -138,6 +151,11 @@ impl Shop {
         String::from_utf8_lossy(&output.stdout).into_owned()
     }
 
+    /// Sets what the application of a host does.
+    pub fn set(&self, host: usize, mode: Mode) {
+        self.hosts[host].application.set(mode);
+    }
+
     /// Returns the output of `heartprobe status`.
     pub fn status(&self) -> String {
         self.run_on_monitor("heartprobe status || true")
@@ -157,7 +175,7 @@ impl Shop {
     /// Returns a host's name for each restart by the rule or by its agent.
     pub fn restarted(&self) -> Vec<&'static str> {
         let restarts = HOSTS.into_iter().zip(&self.hosts).flat_map(|(name, host)| {
-            let all = host.application.restarts().into_iter();
+            let all = host.manager.restarts().into_iter();
             all.filter(|by| by != "deploy").map(move |_| name)
         });
         restarts.collect()

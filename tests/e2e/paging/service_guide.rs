@@ -9,13 +9,13 @@ use heartprobe_tests::{
     peer::Host,
     process::eventually,
     require_root,
-    shop::{Balancer, HOSTS, Shop, ShopEvent, WebHost, guide},
+    shop::{Balancer, HOSTS, Mode, Shop, ShopEvent, ShopPlan, WebHost, guide},
 };
 
 const NONE: [&str; 0] = [];
 
 fn play(event: ShopEvent) -> Shop {
-    let mut shop = Shop::start(&[Balancer::Haproxy]);
+    let mut shop = Shop::start(&event.plan(), &[Balancer::Haproxy]);
     event.play(&mut shop);
     shop
 }
@@ -61,7 +61,7 @@ fn hosts_without_power_are_drained_and_page() {
 #[test]
 fn upgrade_of_agents_drains_no_host_but_a_reboot_does() {
     require_root!("haproxy", "curl");
-    let mut shop = Shop::start(&[Balancer::Haproxy]);
+    let mut shop = Shop::start(&ShopPlan::default(), &[Balancer::Haproxy]);
     shop.hosts.iter_mut().for_each(WebHost::stop_agent);
     sleep(Duration::from_secs(5));
     shop.hosts.iter_mut().for_each(|host| host.start_agent(""));
@@ -84,7 +84,7 @@ fn upgrade_of_agents_drains_no_host_but_a_reboot_does() {
 #[test]
 fn deploy_drains_each_host_and_loses_no_request() {
     require_root!("haproxy", "nginx", "curl");
-    let mut shop = Shop::start(&[Balancer::Haproxy, Balancer::Nginx]);
+    let mut shop = Shop::start(&ShopPlan::default(), &[Balancer::Haproxy, Balancer::Nginx]);
     ShopEvent::Deploy.play(&mut shop);
     until_drained(&shop, &[]);
     assert_eq!(shop.ever_drained(), HOSTS);
@@ -104,28 +104,43 @@ fn slow_starter_is_not_killed() {
 }
 
 #[test]
-fn shared_failure_pages_once_keeps_half_in_service_and_restarts_nothing() {
+fn shared_failure_pages_once_drains_no_host_and_restarts_nothing() {
     require_root!("haproxy", "curl");
     let mut shop = play(ShopEvent::SharedFailure);
     shop.until("a page", |shop| !shop.pages().is_empty());
-    shop.until("the script starts", |shop| {
-        shop.log().contains("action restart: start")
+    shop.until("the script skips a host", |shop| {
+        shop.log()
+            .contains("not restarted: the application responds with status 200")
     });
     assert!(!eventually(Duration::from_secs(3), || !shop
         .restarted()
         .is_empty()));
     let status = shop.status();
     assert!(
-        status.contains("action drain is held back for 3 hosts of web"),
+        status.contains("action drain is held back for 6 hosts of web: no host there is up"),
         "{status}"
     );
     assert_eq!(
         (shop.drained().len(), shop.pages().len()),
-        (3, 1),
+        (0, 1),
         "{:?}",
         shop.pages()
     );
     assert_eq!(shop.count_requests()[0].failed, 0);
+}
+
+#[test]
+fn host_in_a_window_serves_again_when_the_other_fails() {
+    require_root!("haproxy", "curl");
+    let shop = play(ShopEvent::FailureBesideWindow);
+    until_drained(&shop, &["web-2"]);
+    assert_eq!(shop.ever_drained(), HOSTS[..2]);
+    // This is what nginx answers for a dead application.
+    shop.set(1, Mode::Failing(502));
+    let restart = "HEARTPROBE_ADDRESS=192.0.2.12 restart-app";
+    assert_eq!(shop.run_on_monitor(restart), "");
+    assert_eq!(shop.restarted(), ["web-2"]);
+    until_drained(&shop, &["web-1"]);
 }
 
 #[test]

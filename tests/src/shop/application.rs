@@ -1,6 +1,7 @@
-//! The application on a host, and the service manager that restarts it on request.
+//! The application on a host.
 
 use std::{
+    collections::VecDeque,
     io::{self, BufRead as _, BufReader, Write as _},
     net::{Ipv4Addr, TcpListener, TcpStream},
     sync::{Arc, Mutex},
@@ -16,9 +17,6 @@ use crate::{
     worker::{NAP, Worker, locked},
 };
 
-/// A request to this port restarts the application. Its path says who asks.
-pub const MANAGER_PORT: u16 = 2222;
-
 /// The usual time from a start until the application listens.
 pub const START_TIME: Duration = Duration::from_secs(3);
 
@@ -29,110 +27,106 @@ pub enum Mode {
     Serving,
     /// It serves, but `/health` returns 503.
     Unhealthy,
-    /// It accepts connections, and never answers.
+    /// It answers every request with this status.
+    Failing(u16),
+    /// It accepts connections, never answers, and ignores SIGTERM.
     Deadlocked,
     /// Its port is closed until this time.
     Starting(Instant),
 }
 
-#[derive(Debug)]
-struct Status {
-    mode: Mode,
-    restarts: Vec<String>,
-}
-
 /// An application, which stops when this is dropped.
 #[derive(Debug)]
 pub struct Application {
-    status: Arc<Mutex<Status>>,
+    pub(super) mode: Arc<Mutex<Mode>>,
     _worker: Worker,
 }
 
 impl Application {
-    pub fn start(namespace: &Namespace) -> Self {
-        let (mode, restarts) = (Mode::Serving, Vec::new());
-        let status = Arc::new(Mutex::new(Status { mode, restarts }));
+    /// Starts one that needs `work` for each request of a client, one after the other. Checks wait
+    /// in the same queue.
+    pub fn start(namespace: &Namespace, work: Duration) -> Self {
+        let mode = Arc::new(Mutex::new(Mode::Serving));
         let worker = namespace.enter(|| {
-            let mut sockets = Sockets {
-                manager: listen(MANAGER_PORT),
-                web: None,
+            let mut server = Server {
+                work,
+                listener: None,
+                queue: VecDeque::new(),
                 stuck: Vec::new(),
             };
-            sockets
-                .manager
-                .set_nonblocking(true)
-                .expect("a socket can be that");
-            let status = status.clone();
-            Worker::repeat(move || sockets.turn(&status))
+            let mode = mode.clone();
+            Worker::repeat(move || {
+                let mode = *locked(&mode);
+                server.turn(mode);
+            })
         });
         Self {
-            status,
+            mode,
             _worker: worker,
         }
     }
 
     pub fn set(&self, mode: Mode) {
-        locked(&self.status).mode = mode;
-    }
-
-    /// Returns who has restarted it.
-    pub fn restarts(&self) -> Vec<String> {
-        locked(&self.status).restarts.clone()
+        *locked(&self.mode) = mode;
     }
 }
 
-struct Sockets {
-    manager: TcpListener,
-    web: Option<TcpListener>,
+struct Server {
+    work: Duration,
+    listener: Option<TcpListener>,
+    /// The requests, each with its status and the time of its response.
+    queue: VecDeque<(TcpStream, u16, Instant)>,
     stuck: Vec<TcpStream>,
 }
 
-impl Sockets {
-    fn turn(&mut self, status: &Mutex<Status>) {
-        if let Ok((stream, _)) = self.manager.accept() {
-            let _ = answer(&stream, |path| {
-                let mut status = locked(status);
-                status
-                    .restarts
-                    .push(path.trim_start_matches('/').to_owned());
-                status.mode = Mode::Starting(Instant::now() + START_TIME);
-                self.web = None;
-                200
-            });
-        }
-        let mode = locked(status).mode;
+impl Server {
+    fn turn(&mut self, mode: Mode) {
         if matches!(mode, Mode::Starting(until) if Instant::now() < until) {
-            (self.web, self.stuck) = (None, Vec::new());
+            (self.listener, self.queue, self.stuck) = Default::default();
             return thread::sleep(NAP);
         }
-        let Ok((stream, _)) = self.web.get_or_insert_with(|| listen(WEB_PORT)).accept() else {
-            return;
-        };
-        if mode == Mode::Deadlocked {
-            return self.stuck.push(stream);
+        if let Ok((stream, _)) = self.listener.get_or_insert_with(listen).accept() {
+            if mode == Mode::Deadlocked {
+                self.stuck.push(stream);
+            } else if let Ok(head) = read_head(&mut BufReader::new(&stream)) {
+                let status = match mode {
+                    Mode::Failing(status) => status,
+                    Mode::Unhealthy if head.starts_with("GET /health ") => 503,
+                    _ => 200,
+                };
+                let work = self.work * head.starts_with("GET / ").into();
+                let start = self.queue.back().map_or_else(Instant::now, |last| last.2);
+                self.queue.push_back((stream, status, start + work));
+            }
         }
-        // A client that is gone needs no answer.
-        let _ = answer(&stream, |path| match (mode, path) {
-            (Mode::Unhealthy, "/health") => 503,
-            _ => 200,
-        });
+        while let Some((stream, status, _)) =
+            self.queue.pop_front_if(|next| next.2 <= Instant::now())
+        {
+            respond(&stream, status, "");
+        }
     }
 }
 
-fn listen(port: u16) -> TcpListener {
-    let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).expect("the port is free");
+fn listen() -> TcpListener {
+    let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, WEB_PORT)).expect("the port is free");
     SockRef::from(&listener)
         .set_read_timeout(Some(NAP))
         .expect("a valid timeout");
     listener
 }
 
-/// Reads a request, and sends the status for its path.
-fn answer(mut stream: &TcpStream, status: impl FnOnce(&str) -> u16) -> io::Result<()> {
+/// Reads a request up to its body.
+pub fn read_head(reader: &mut BufReader<&TcpStream>) -> io::Result<String> {
+    let (stream, mut head) = (reader.get_ref(), String::new());
     stream.set_read_timeout(Some(Duration::from_secs(1)))?;
-    let (mut reader, mut head) = (BufReader::new(stream), String::new());
     while reader.read_line(&mut head)? > 2 {}
-    let status = status(head.split(' ').nth(1).unwrap_or_default());
-    let response = format!("HTTP/1.1 {status} -\r\nContent-Length: 0\r\nConnection: close\r\n\r\n");
-    stream.write_all(response.as_bytes())
+    Ok(head)
+}
+
+pub fn respond(mut stream: &TcpStream, status: u16, body: &str) {
+    let length = body.len();
+    let head =
+        format!("HTTP/1.1 {status} -\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n");
+    // A client that is gone needs no answer.
+    let _ = stream.write_all((head + body).as_bytes());
 }

@@ -13,7 +13,8 @@ use std::{
 use rustix::process::Signal;
 
 use super::{
-    files::{Files, HOSTS, address},
+    ShopPlan,
+    files::{Files, address},
     guide,
 };
 use crate::{
@@ -44,14 +45,14 @@ impl Balancer {
     }
 
     /// Starts it. The worker owns the process, and stands in for the path unit that reloads nginx.
-    pub(super) fn start(self, namespace: &Namespace, files: &Files) -> Worker {
+    pub(super) fn start(self, namespace: &Namespace, files: &Files, plan: &ShopPlan) -> Worker {
         let (program, options, config) = match self {
             Self::Nginx | Self::NginxAlone => (
                 "nginx",
                 &["-e", "stderr", "-p", ".", "-c"][..],
-                self.nginx(),
+                self.nginx(plan),
             ),
-            _ => ("haproxy", &["-db", "-f"][..], self.haproxy()),
+            _ => ("haproxy", &["-db", "-f"][..], self.haproxy(plan)),
         };
         let file = files.write(&format!("{self:?}.conf"), &config);
         let upstreams = files.path("upstreams.conf");
@@ -68,12 +69,14 @@ impl Balancer {
         })
     }
 
-    fn haproxy(self) -> String {
-        let mut backend = guide::block("services", "backend web");
+    fn haproxy(self, plan: &ShopPlan) -> String {
+        let mut backend = plan.without_other_hosts(&guide::block("services", "backend web"));
         if self != Self::Haproxy {
-            let own = backend
-                .lines()
-                .filter(|line| !line.contains("agent-check") && !line.contains("expect"));
+            let own = backend.lines().filter(|line| {
+                ["agent-check", "expect", "backup"]
+                    .iter()
+                    .all(|word| !line.contains(word))
+            });
             backend = own
                 .collect::<Vec<_>>()
                 .join("\n")
@@ -83,7 +86,7 @@ impl Balancer {
         if self == Self::HaproxyTuned {
             backend =
                 backend.replace("check inter", "check fall 1 inter") + "  option allbackups\n";
-            backend.extend(HOSTS.map(|host| {
+            backend.extend(plan.hosts().iter().map(|host| {
                 format!(
                     "  server {host}-spare {}:{WEB_PORT} backup no-check\n",
                     address(host)
@@ -106,11 +109,12 @@ frontend front
         )
     }
 
-    fn nginx(self) -> String {
+    fn nginx(self, plan: &ShopPlan) -> String {
         let mut http = guide::block("actions", "proxy_pass")
             .replace("listen 80", &format!("listen {}", self.front()));
         if self == Self::NginxAlone {
-            let servers = HOSTS.map(|host| format!("server {}:{WEB_PORT};", address(host)));
+            let server = |host: &&str| format!("server {}:{WEB_PORT};", address(host));
+            let servers: Vec<_> = plan.hosts().iter().map(server).collect();
             http = http.replace(
                 "include ",
                 &format!("upstream web {{{}}} # ", servers.concat()),

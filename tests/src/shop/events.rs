@@ -1,16 +1,17 @@
 //! What happens to the shop.
 
-use std::{thread::sleep, time::Duration};
+use std::{ops::Range, thread::sleep, time::Duration};
 
 use super::{
-    Shop,
+    HOSTS, Shop, ShopPlan, WebHost,
     application::{Mode, START_TIME},
     guide,
 };
+use crate::net::WIRE;
 
 /// A fault, or planned work. A single host is always `web-2`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[expect(missing_docs, reason = "`ALL` describes them")]
+#[expect(missing_docs, reason = "`ALL` and `UNDER_LOAD` describe them")]
 pub enum ShopEvent {
     Crash,
     Deadlock,
@@ -22,11 +23,27 @@ pub enum ShopEvent {
     CrashWithoutMonitor,
     DeadlockWithoutMonitor,
     SharedFailure,
+    FailureBesideWindow,
+    DeadSwitchBesideFlapping,
+    PowerLossInSharedFailure,
+    DeadlockWithoutLogServer,
+    SharedBlips,
+    Blips,
 }
 
 impl ShopEvent {
-    /// All events, with their descriptions.
-    pub const ALL: [(Self, &str); 10] = [
+    /// The events whose effect depends on the capacity of the hosts.
+    pub const UNDER_LOAD: [(Self, &str); 3] = [
+        (
+            Self::SharedBlips,
+            "a shared check fails three times for 2 s",
+        ),
+        (Self::Blips, "one host's check does"),
+        (Self::Deadlock, "an application deadlocks"),
+    ];
+
+    /// The other events, with their descriptions.
+    pub const ALL: [(Self, &str); 14] = [
         (Self::Crash, "the application crashes"),
         (Self::Deadlock, "it deadlocks"),
         (Self::PowerLoss, "a host loses power"),
@@ -43,7 +60,33 @@ impl ShopEvent {
             "a deadlock while the monitor is away",
         ),
         (Self::SharedFailure, "a shared check fails on all hosts"),
+        (
+            Self::FailureBesideWindow,
+            "of two hosts, one is in a window, and the other answers 500",
+        ),
+        (
+            Self::DeadSwitchBesideFlapping,
+            "three hosts flap, and the others' switch dies",
+        ),
+        (
+            Self::PowerLossInSharedFailure,
+            "a shared check fails, and three hosts in service lose power",
+        ),
+        (
+            Self::DeadlockWithoutLogServer,
+            "a log shipper fails everywhere, and then an application hangs",
+        ),
     ];
+
+    /// Returns the shop that the event needs.
+    pub fn plan(self) -> ShopPlan {
+        ShopPlan {
+            is_pair: self == Self::FailureBesideWindow,
+            load: None,
+            ships_logs: self == Self::DeadlockWithoutLogServer,
+            has_rack: self == Self::DeadSwitchBesideFlapping,
+        }
+    }
 
     /// Causes the event. Its effects outlast the call.
     pub fn play(self, shop: &mut Shop) {
@@ -53,7 +96,7 @@ impl ShopEvent {
         ) {
             shop.monitor = None;
         }
-        let [_, host, other, ..] = &mut shop.hosts;
+        let host = &mut shop.hosts[1];
         match self {
             Self::Crash | Self::CrashWithoutMonitor => host.crash(START_TIME),
             Self::Deadlock | Self::DeadlockWithoutMonitor => host.application.set(Mode::Deadlocked),
@@ -61,7 +104,7 @@ impl ShopEvent {
             Self::TwoPowerLosses => {
                 host.power_off();
                 sleep(Duration::from_secs(20));
-                other.power_off();
+                shop.hosts[2].power_off();
             }
             Self::Shutdown => {
                 host.stop_agent();
@@ -77,11 +120,53 @@ impl ShopEvent {
                 host.start_agent(&guide::block("services", "on_failure"));
                 host.crash(Duration::from_secs(45));
             }
-            Self::SharedFailure => {
-                for host in &shop.hosts {
-                    host.application.set(Mode::Unhealthy);
+            Self::SharedFailure => set_all(shop, 0..6, Mode::Unhealthy),
+            Self::FailureBesideWindow => {
+                shop.run_on_monitor("heartprobe maintenance add web-1 --for 2h --reason work");
+                sleep(Duration::from_secs(5));
+                shop.set(1, Mode::Failing(500));
+            }
+            Self::DeadSwitchBesideFlapping => {
+                blips(shop, 0..3);
+                if let Some(switch) = &shop.rack_switch {
+                    switch.ip(&format!("link set {WIRE} down"));
+                }
+                shop.hosts[3..].iter_mut().for_each(WebHost::power_off);
+            }
+            Self::PowerLossInSharedFailure => {
+                set_all(shop, 0..6, Mode::Unhealthy);
+                sleep(Duration::from_secs(10));
+                for host in in_service(shop).take(3) {
+                    shop.hosts[host].power_off();
                 }
             }
+            Self::DeadlockWithoutLogServer => {
+                shop.log_server = None;
+                sleep(Duration::from_secs(30));
+                let host = in_service(shop).next().expect("a host is in service");
+                shop.set(host, Mode::Deadlocked);
+            }
+            Self::SharedBlips => blips(shop, 0..6),
+            Self::Blips => blips(shop, 1..2),
         }
     }
+}
+
+fn set_all(shop: &Shop, hosts: Range<usize>, mode: Mode) {
+    hosts.for_each(|host| shop.set(host, mode));
+}
+
+/// Lets the checks of these hosts fail three times, so that they flap.
+fn blips(shop: &Shop, hosts: Range<usize>) {
+    for _ in 0..3 {
+        for (mode, seconds) in [(Mode::Unhealthy, 2), (Mode::Serving, 5)] {
+            set_all(shop, hosts.clone(), mode);
+            sleep(Duration::from_secs(seconds));
+        }
+    }
+}
+
+fn in_service(shop: &Shop) -> impl Iterator<Item = usize> + use<> {
+    let drained = shop.drained();
+    (0..HOSTS.len()).filter(move |&host| !drained.iter().any(|name| name == HOSTS[host]))
 }

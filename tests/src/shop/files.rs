@@ -9,7 +9,7 @@ use std::{
 
 use tempfile::TempDir;
 
-use super::{application::MANAGER_PORT, guide};
+use super::{guide, manager::MANAGER_PORT};
 use crate::{
     balanced::WEB_PORT,
     daemon::{folder, heartprobe},
@@ -36,14 +36,23 @@ impl Files {
             [WEB_PORT, MANAGER_PORT]
                 .map(|port| format!("resolve = {host}:{port}:{}\n", address(host)))
         });
-        files.write(".curlrc", &(names.concat().concat() + "noproxy = *\n"));
+        files.write(".curlrc", &names.concat().concat());
         let ssh = format!(
-            "#!/bin/sh\nby=deploy\n[ $1 = -i ] && by=rule && shift 2\ncurl -sS -m 5 ${{1#*@}}:{MANAGER_PORT}/$by\n"
+            r#"#!/bin/sh
+who=deploy
+[ $1 = -i ] && who=rule && shift 2
+host=${{1#*@}}
+shift
+if [ "$*" = sh ]; then script=$(cat); else script=$*; fi
+curl -sS --noproxy '*' --connect-timeout 5 --data-binary "$script" $host:{MANAGER_PORT}/run/$who
+"#
         );
         files.write("ssh", &ssh);
+        files.write("sudo", "#!/bin/sh\nexec \"$@\"\n");
+        let restart = format!("127.0.0.1:{MANAGER_PORT}/restart/${{WHO:-agent}}");
         files.write(
             "systemctl",
-            &format!("#!/bin/sh\ncurl -sS 127.0.0.1:{MANAGER_PORT}/agent\n"),
+            &format!("#!/bin/sh\ncurl -sS --noproxy '*' {restart}\n"),
         );
         files.write("restart-app", &guide::block("services", "restarter@"));
         files.write("nightly-report", "#!/bin/sh\necho done\n");
@@ -79,6 +88,8 @@ impl Files {
         command
             .env("PATH", path)
             .env("CURL_HOME", own)
+            // Nothing listens there, so a script fails if it uses the proxy.
+            .env("ALL_PROXY", "http://127.0.0.1:9")
             .current_dir(own);
         command
     }

@@ -1,16 +1,18 @@
 //! A host in its own namespace, with the application and a real agent.
 
 use std::{
-    rc::Rc,
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use rustix::process::Signal;
 
 use super::{
+    ShopPlan,
     application::{Application, Mode},
     files::{Files, address},
     guide,
+    manager::Manager,
 };
 use crate::{
     agent::RUN,
@@ -29,23 +31,36 @@ pub fn plug_in(lan: &Namespace, name: &str, address: &str) -> Namespace {
     machine
 }
 
-/// One of the six hosts.
+/// The port of the log server, on the switch.
+pub const LOG_PORT: u16 = 5140;
+
+/// One of the guide's hosts.
 #[derive(Debug)]
 pub struct WebHost {
     name: &'static str,
     pub(super) application: Application,
+    pub(super) manager: Manager,
     agent: Option<Process>,
+    ships_logs: bool,
     namespace: Namespace,
     lan: Namespace,
-    files: Rc<Files>,
+    files: Arc<Files>,
 }
 
 impl WebHost {
-    pub(super) fn start(name: &'static str, lan: &Namespace, files: &Rc<Files>) -> Self {
+    pub(super) fn start(
+        name: &'static str,
+        lan: &Namespace,
+        files: &Arc<Files>,
+        plan: &ShopPlan,
+    ) -> Self {
         let namespace = plug_in(lan, name, &address(name));
+        let application = Application::start(&namespace, plan.work());
         let mut host = Self {
             name,
-            application: Application::start(&namespace),
+            manager: Manager::start(&namespace, &application, files),
+            application,
+            ships_logs: plan.ships_logs,
             agent: None,
             namespace,
             lan: lan.clone(),
@@ -58,7 +73,9 @@ impl WebHost {
     /// Starts the agent, with further keys for its service.
     pub fn start_agent(&mut self, keys: &str) {
         let (name, config) = (self.name, guide::block("services", "monitors:"));
-        let config = format!("{config}{keys}host: {name}\nsocket: {name}.sock\n");
+        let logs = format!("  - {{name: logship, check: {{tcp: '192.0.2.1:{LOG_PORT}'}}}}\n");
+        let logs = if self.ships_logs { &logs } else { "" };
+        let config = format!("{config}{keys}{logs}host: {name}\nsocket: {name}.sock\n");
         let file = self.files.write(&format!("{name}.yml"), &config);
         let mut agent = self.files.command("heartprobe-agent");
         agent.args(["agent", "--config.file"]).arg(file);

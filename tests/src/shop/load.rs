@@ -10,7 +10,6 @@ use std::{
 
 use crate::{net::Namespace, worker::Worker};
 
-const INTERVAL: Duration = Duration::from_millis(50);
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How many requests were sent, and how many got no 200 within two seconds.
@@ -29,12 +28,13 @@ pub struct Load {
 }
 
 impl Load {
-    pub fn start(namespace: &Namespace, front: SocketAddr) -> Self {
+    /// Starts so many requests a second.
+    pub fn start(namespace: &Namespace, front: SocketAddr, rate: u32) -> Self {
         let ((sender, results), mut due) = (mpsc::channel(), Instant::now());
         let turn = move || {
             let sender = sender.clone();
             thread::spawn(move || sender.send(request(front).unwrap_or(false)));
-            due += INTERVAL;
+            due += Duration::from_secs(1) / rate;
             thread::sleep(due.saturating_duration_since(Instant::now()));
         };
         Self {
