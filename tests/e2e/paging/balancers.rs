@@ -226,18 +226,15 @@ fn mistyped_agent_send_is_logged() {
     );
     daemon.until_logged("listening on 127.0.0.1:9863");
     let check = "agent-check agent-addr 127.0.0.1 agent-port 9863 agent-inter 200ms";
-    for (send, warning) in [
-        (
-            r#""web6\n""#,
-            r#"127.0.0.1 asked for "web6", which is no target"#,
-        ),
-        (
-            r"'web5\n'",
-            r#"127.0.0.1 sent "web5\\n" without a line end"#,
-        ),
+    for (send, name, warning) in [
+        (r#""web6\n""#, "web6", "which is no target of the rule"),
+        (r"'web5\n'", "web5", "without a line end"),
     ] {
         let _haproxy = haproxy(&net, folder.path(), &format!("{check} agent-send {send}"));
-        assert!(daemon.until_logged(warning).contains("agent-send"));
+        let line = daemon.until_logged_times(warning, 1, Duration::from_secs(30));
+        for text in [name, "127.0.0.1", "agent-send"] {
+            assert!(line.contains(text), "{line}");
+        }
     }
     assert_eq!(daemon.log().matches("is never drained").count(), 2);
 }

@@ -85,7 +85,12 @@ impl Server {
             (self.listener, self.queue, self.stuck) = Default::default();
             return thread::sleep(NAP);
         }
-        if let Ok((stream, _)) = self.listener.get_or_insert_with(listen).accept() {
+        // A process that is just being forked can still hold the last listener.
+        self.listener = self.listener.take().or_else(|| listen().ok());
+        let Some(listener) = &self.listener else {
+            return thread::sleep(NAP);
+        };
+        if let Ok((stream, _)) = listener.accept() {
             if mode == Mode::Deadlocked {
                 self.stuck.push(stream);
             } else if let Ok(head) = read_head(&mut BufReader::new(&stream)) {
@@ -107,12 +112,10 @@ impl Server {
     }
 }
 
-fn listen() -> TcpListener {
-    let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, WEB_PORT)).expect("the port is free");
-    SockRef::from(&listener)
-        .set_read_timeout(Some(NAP))
-        .expect("a valid timeout");
-    listener
+fn listen() -> io::Result<TcpListener> {
+    let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, WEB_PORT))?;
+    SockRef::from(&listener).set_read_timeout(Some(NAP))?;
+    Ok(listener)
 }
 
 /// Reads a request up to its body.

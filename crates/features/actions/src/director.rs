@@ -43,8 +43,8 @@ use crate::{
         parent_returns::ParentReturns,
         permission::{Fitness, Mandate, Permission},
     },
-    director::runner::{Origins, RuleRunner},
-    kinds::{haproxy::ServerStates, kind::ServerContext, rule_targets::RuleTargets},
+    director::runner::{Origins, RuleRunner, VerdictWatch},
+    kinds::{haproxy::ServerStates, kind::ServerContext},
     metrics::{ActionMetrics, SuspendReason},
     orders::{
         pace::Pace,
@@ -209,7 +209,7 @@ impl Director {
             let mut rules = rules.iter().filter(|rule| !rule.dry_run);
             rules.any(|rule| matches!(&rule.action, Action::File(file) if file.path == path))
         };
-        let (overview, mut replaced) = (self.options.live.overview(), HashMap::new());
+        let (overview, mut successors) = (self.options.live.overview(), HashMap::new());
         self.runners.retain_mut(|runner| {
             if !runner.is_retired && is_kept(runner) {
                 return true;
@@ -222,7 +222,9 @@ impl Director {
                 return true;
             }
             self.metrics.remove(&runner.rule.name);
-            replaced.insert(runner.rule.name.clone(), runner.verdicts.targets());
+            if let Some(next) = rules.iter().find(|rule| rule.name == runner.rule.name) {
+                successors.insert(&next.name, runner.verdicts.successor(&runner.rule, next));
+            }
             // A later rule of this name starts without them.
             self.storage.write_orders(runner.rule.name.clone(), &[]);
             if runner.leads {
@@ -236,7 +238,7 @@ impl Director {
             let mut runners = self.runners.iter_mut();
             match runners.find(|runner| !runner.is_retired && runner.may_follow(rule)) {
                 Some(runner) => runner.follow(rule.clone(), now),
-                None => self.add(rule, replaced.remove(&rule.name).flatten()),
+                None => self.add(rule, successors.remove(&rule.name)),
             }
         }
         self.paces.retain(|receiver, pace| {
@@ -247,9 +249,9 @@ impl Director {
         self.last_poll = (0, Moment(0));
     }
 
-    /// Starts a rule, with what it did before a restart of the monitor. `last` is the result of the
-    /// rule that it replaces.
-    fn add(&mut self, rule: &Arc<ActionRule>, last: Option<Arc<RuleTargets>>) {
+    /// Starts a rule, with what it did before a restart of the monitor. `watch` comes from the rule
+    /// that it replaces.
+    fn add(&mut self, rule: &Arc<ActionRule>, watch: Option<VerdictWatch>) {
         let known = if rule.action.takes_orders() {
             &self.shared_orders
         } else {
@@ -266,8 +268,8 @@ impl Director {
         self.metrics.add(&rule.name);
         self.last_runner_number += 1;
         let mut runner = RuleRunner::new(self.last_runner_number, rule.clone(), known.clone());
-        if let Some(last) = last {
-            runner.verdicts.succeed(last);
+        if let Some(watch) = watch {
+            runner.verdicts = watch;
         }
         let context = ServerContext {
             rule: rule.clone(),

@@ -3,7 +3,7 @@
 use std::{
     collections::{BTreeMap, HashMap},
     sync::{Arc, Mutex, PoisonError, Weak},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use axum::{
@@ -23,7 +23,7 @@ use heartprobe_values::duration;
 use serde_json::{Value, json};
 use tokio::{
     sync::broadcast::error::RecvError,
-    time::{interval, timeout},
+    time::{interval, sleep, timeout},
 };
 
 use crate::{
@@ -36,6 +36,9 @@ const WAIT: Duration = Duration::from_mins(5);
 
 /// How often a blocking query polls for the changes that cause no event.
 const FLEET_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The longest delay of an answer that was costly to make.
+const MAX_PAUSE: Duration = Duration::from_secs(10);
 
 /// The data centre that Consul's clients are told.
 const DATA_CENTRE: &str = "heartprobe";
@@ -109,7 +112,8 @@ async fn checks(
     Query(query): Query<Parameters>,
 ) -> Response {
     wait_for_change(&catalog, &query, |_| true).await;
-    in_background(move || {
+    let started = Instant::now();
+    let answer = in_background(move || {
         let (index, overview) = (catalog.index(), catalog.live.overview());
         let mut groups = BTreeMap::<_, Vec<_>>::new();
         for (host, target) in overview.fleet.iter() {
@@ -129,8 +133,13 @@ async fn checks(
             body.extend([comma, &check.to_string()]);
         }
         with_index(index, body + "]")
-    })
-    .await
+    });
+    let answer = answer.await;
+    // A client asks again at once, and a large fleet always changes.
+    if query.contains_key("index") {
+        sleep((4 * started.elapsed()).min(MAX_PAUSE)).await;
+    }
+    answer
 }
 
 /// Gives each target of one group its status. Clients filter by the status themselves, so all have

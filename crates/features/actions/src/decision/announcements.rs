@@ -20,6 +20,7 @@ use heartprobe_time::{Moment, nanos};
 use heartprobe_verdicts::{cause::Cause, verdict::State};
 use probe_common::index::{ServiceIndex, TargetIndex};
 
+use super::observation::MAX_BEAT;
 use crate::ActionRule;
 
 /// What a monitor assumes about a restart that only other monitors have heard of.
@@ -57,9 +58,12 @@ impl<'a> RuleVerdicts<'a> {
             && !self.rule.lists(State::Dead)
             && self.rule.lists(State::Zombie)
             && let Some(service) = self.overview.fleet.service(index)
-            && self.overview.verdict(service.target).state() == State::Zombie
+            && let host = self.overview.verdict(service.target)
+            && host.state() == State::Zombie
         {
-            verdict = Verdict::new(State::Zombie, &verdict.bare_cause(), verdict.since());
+            // After a power loss, the service gets the whole of `for` to start.
+            let since = verdict.since().max(host.since());
+            verdict = Verdict::new(State::Zombie, &verdict.bare_cause(), since);
         }
         self.choose(verdict, |_| Some((State::Dead, self.session_end(index)?)))
     }
@@ -81,7 +85,9 @@ impl<'a> RuleVerdicts<'a> {
         let overdue = first_in(State::Critical).filter(|_| self.rule.lists(State::Critical));
         let (state, since) = match (first_in(State::Dead), overdue, published.state()) {
             (_, _, State::Dead | State::Unknown | State::Pending) => return published,
-            (Some(since), ..) if self.is_alive(host) => (State::Zombie, since),
+            (Some(since), ..) if self.is_alive(host) => {
+                (State::Zombie, since.max(published.since()))
+            }
             (Some(since), ..) => (State::Dead, since),
             (_, _, State::Critical) => return published,
             (_, Some(since), _) => (State::Critical, since),
@@ -129,8 +135,13 @@ impl<'a> RuleVerdicts<'a> {
         services.any(|(index, _)| self.overview.service_verdict(index).state() == State::Dead)
     }
 
+    /// Returns whether the rule acts on zombies, and a service of a host is dead or unheard.
+    pub fn awaits_services(self, host: TargetIndex) -> bool {
+        self.rule.lists(State::Zombie) && self.has_dead_service(host)
+            || self.has_unheard_service(host)
+    }
+
     /// Returns whether the rule would act on a host if a service without a verdict turned out dead.
-    /// A daily heartbeat is not waited for.
     pub fn has_unheard_service(self, host: TargetIndex) -> bool {
         self.has_service_in(host, &[State::Pending, State::Unknown])
     }
@@ -145,7 +156,7 @@ impl<'a> RuleVerdicts<'a> {
         self.rule.lists(State::Zombie)
             && self.services_of(host).any(|(index, service)| {
                 states.contains(&self.overview.service_verdict(index).state())
-                    && !service.policy.limits(0).is_long_session()
+                    && service.policy.limits(0).interval <= nanos(MAX_BEAT)
             })
     }
 

@@ -244,23 +244,11 @@ impl Selection {
     ) -> Decision {
         let mut applicants = self.watch(wait, groups, candidates, now);
         applicants.retain(|applicant| applicant.candidate.absent_from.is_none());
-        applicants.sort_unstable_by_key(
-            |&Applicant {
-                 subject,
-                 candidate,
-                 record,
-                 is_new,
-             }| {
-                // A failed host needs its place more than a healthy one in a window does.
-                (
-                    candidate.is_up,
-                    is_new,
-                    candidate.is_planned,
-                    record.phase,
-                    subject,
-                )
-            },
-        );
+        applicants.sort_unstable_by_key(|next| {
+            // A failed host needs its place more than a healthy one in a window does.
+            let rank = [next.candidate.is_up, next.is_new, next.candidate.is_planned];
+            (rank, next.record.phase, next.subject)
+        });
         let mut decision = Decision::default();
         let recovered = self.active().iter();
         let recovered = recovered.filter(|subject| self.records[*subject].phase == Phase::Well);

@@ -61,6 +61,14 @@ impl Standing {
         standing
     }
 
+    /// Notes that the services of a new host have been heard, whatever its pings show.
+    pub fn hear(&mut self) {
+        self.is_new = false;
+        if self.host.health == Health::Unheard {
+            self.host.health = Health::Unconfirmed;
+        }
+    }
+
     /// Returns whether there is nothing to remember.
     pub fn is_plain(self) -> bool {
         let in_window = self.host.in_window;
@@ -105,7 +113,7 @@ impl Standing {
                 may_leave: reason.is_some() && seen.is_fresh,
             },
             reason,
-            is_new: self.is_new && !is_up,
+            is_new: self.is_new,
         }
     }
 }

@@ -19,7 +19,8 @@ use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::State;
 use tokio::task::{AbortHandle, JoinHandle};
 
-use self::{backup::Backup, journal::Journal, verdicts::VerdictWatch, writer::OrderWriter};
+pub use self::verdicts::VerdictWatch;
+use self::{backup::Backup, journal::Journal, writer::OrderWriter};
 use crate::{
     ActionEvent, ActionPhase, ActionRule, MessageFormat, Orders, Trigger,
     decision::{

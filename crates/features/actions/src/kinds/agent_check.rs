@@ -28,7 +28,7 @@ use crate::{
     kinds::{
         kind::{ActionKind, OrderPolicy, ServerContext, Task},
         listen::listen,
-        rule_targets::RuleTargets,
+        rule_targets::{LEARNING_TIME, RuleTargets},
     },
 };
 
@@ -179,14 +179,17 @@ impl AgentCheck {
             verdicts.of_host(host)[0].state(),
             targets.active.contains(&server),
         );
+        // A monitor without saved state does not know which servers it has drained.
+        let is_learning = || {
+            verdicts.overview.own.live.observed.probers.age() < LEARNING_TIME
+                && verdicts.has_pending_service(host)
+        };
         let is_tolerated = targets.tolerated.contains(&server);
         Some(match state {
             // An empty line would leave it drained, and HAProxy could lose all servers.
             State::Zombie | State::Critical if is_tolerated => self.word(State::Up, false),
             _ if is_active || is_tolerated => self.word(state, is_active),
-            _ if targets.unheard.contains(&server) || verdicts.has_pending_service(host) => {
-                return None;
-            }
+            _ if targets.unheard.contains(&server) || is_learning() => return None,
             _ => self.word(state, false),
         })
     }

@@ -23,7 +23,7 @@ use crate::{
     kinds::{
         command,
         kind::{ActionKind, OrderPolicy, ServerContext, Task},
-        rule_targets::RuleTargets,
+        rule_targets::{LEARNING_TIME, RuleTargets},
     },
 };
 
@@ -35,9 +35,6 @@ const WRITE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// How often the file is compared although nothing has changed: somebody else may have written it.
 const COMPARE_INTERVAL: Duration = Duration::from_mins(1);
-
-/// A monitor without saved state keeps an existing file for up to this long, until it has judged all targets.
-const LEARNING_TIME: Duration = Duration::from_mins(1);
 
 /// The longest time that the program may take to read the file.
 const MAX_RELOAD: Duration = Duration::from_secs(30);
@@ -321,9 +318,8 @@ impl RenderedFile {
             .filter(|(_, target)| rule.scope.contains(fleet, target));
         self.path.exists()
             && covered.any(|(index, target)| {
-                let is_up = verdicts.of_host(index)[0].state().is_up()
-                    && !verdicts.has_pending_service(index)
-                    && !(rule.lists(State::Zombie) && verdicts.has_dead_service(index));
+                let is_up =
+                    verdicts.of_host(index)[0].state().is_up() && !verdicts.awaits_services(index);
                 !is_up && !targets.excludes(&Subject::Target(fleet.id_of(target)))
             })
     }

@@ -1,10 +1,14 @@
 //! The result of a rule, for the actions that serve it themselves: files, DNS and HAProxy's agent check.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use arc_swap::ArcSwapOption;
 use heartprobe_fleet::Fleet;
 use heartprobe_live::events::Subject;
+
+/// For up to this long, a monitor without saved state leaves a file or a server as it is, until it
+/// has judged the targets.
+pub const LEARNING_TIME: Duration = Duration::from_mins(1);
 
 /// The targets that a rule keeps out of service.
 #[derive(Debug, Default)]

@@ -286,10 +286,7 @@ fn renamed_group_keeps_only_its_zombie_out() {
         pool.set(1, [Zombie, Dead]);
         assert_eq!(excluded(&mut pool, "web", 4), [1]);
         if is_new_rule {
-            let last = pool.targets();
-            pool.actor.runner = RuleRunner::new(1, rule.into(), Arc::default());
-            pool.actor.runner.leads = true;
-            pool.actor.runner.verdicts.succeed(last);
+            pool.replace_rule(rule);
         }
         pool.actor
             .live
@@ -299,5 +296,50 @@ fn renamed_group_keeps_only_its_zombie_out() {
             (0..4).for_each(|host| pool.set(host, states));
             assert_eq!(excluded(&mut pool, "shop", 4), [1]);
         }
+    }
+}
+
+#[test]
+fn changed_rule_keeps_its_zombie_out_unless_it_drops_that_state() {
+    for (states, expected) in [(&[Dead, Zombie][..], &["1"][..]), (&[Dead], &[])] {
+        let mut pool = Pool::new(balancer());
+        pool.set(1, [Zombie, Dead]);
+        assert_eq!(pool.active(1), ["1"]);
+        pool.miss_pings(1);
+        let mut rule = balancer();
+        rule.limits.at_most = 50;
+        rule.states = states.iter().map(|&state| state.into()).collect();
+        pool.replace_rule(rule);
+        assert_eq!(pool.active(1), expected);
+        pool.set(1, [Up, Up]);
+        assert_eq!(pool.active(1), NOTHING);
+    }
+}
+
+#[test]
+fn new_host_with_blocked_pings_serves_when_its_services_are_heard() {
+    let mut pool = Pool::sized(2, balancer());
+    pool.starts(1);
+    let larger = fleet("web", 3, Probe::Heartprobe);
+    pool.actor.live.fleet.store(larger.into());
+    assert_eq!(excluded(&mut pool, "web", 3), [2]);
+    pool.set(2, [Pending, Up]);
+    pool.set_side_service(2, Up);
+    pool.miss_pings(2);
+    assert_eq!(excluded(&mut pool, "web", 3), [0; 0]);
+}
+
+#[test]
+fn wait_begins_again_after_a_hold() {
+    for mut rule in [balancer(), command(&[])] {
+        rule.wait = Duration::from_secs(30);
+        let mut pool = Pool::new(rule);
+        pool.set(1, [Dead, Dead]);
+        assert_eq!(pool.active(10), NOTHING);
+        pool.actor.runner.pause();
+        pool.now = pool.now + Duration::from_hours(1);
+        pool.set(1, [Dead, Dead]);
+        assert_eq!(pool.active(29), NOTHING);
+        assert_eq!(pool.active(1), ["1"]);
     }
 }

@@ -65,3 +65,16 @@ fn only_the_flapping_of_a_named_service_keeps_its_host_out() {
         assert_eq!(pool.active(1), expected);
     }
 }
+
+#[test]
+fn service_of_a_host_that_returns_gets_its_time_to_start() {
+    for mut rule in [balancer(), command(&[])] {
+        rule.wait = Duration::from_mins(1);
+        let mut pool = Pool::new(for_app(rule, &[Zombie]));
+        pool.set(2, [Dead, Dead]);
+        assert_eq!(pool.active(300), NOTHING);
+        pool.set(2, [Zombie, Dead]);
+        assert_eq!(pool.active(59), NOTHING);
+        assert_eq!(pool.active(1), ["2"]);
+    }
+}

@@ -153,6 +153,14 @@ impl Pool {
         (0..ROOM).for_each(|host| self.set(host, [State::Pending; 2]));
     }
 
+    /// Replaces the rule as a reload does.
+    pub fn replace_rule(&mut self, rule: ActionRule) {
+        let last = &self.actor.runner;
+        let verdicts = last.verdicts.successor(&last.rule, &rule);
+        self.actor.runner = RuleRunner::new(1, rule.into(), Arc::default());
+        (self.actor.runner.verdicts, self.actor.runner.leads) = (verdicts, true);
+    }
+
     pub fn set_side_service(&self, host: u32, state: State) {
         let verdicts = &self.actor.live.published.service_verdicts;
         let verdict = Verdict::new(state, &Cause::NoResult, self.now);

@@ -25,6 +25,7 @@ use crate::{
 };
 
 /// A host, or a service for `haproxy` with `services`, that is not simply up and in service.
+#[derive(Clone)]
 struct Member {
     subject: Subject,
     /// `None` while it may be in an unread list.
@@ -32,7 +33,7 @@ struct Member {
     standing: Standing,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct BalancerWatch {
     pub active: ActiveSubjects,
     /// In the order of their indexes.
@@ -45,6 +46,8 @@ pub struct BalancerWatch {
     wait: Option<u64>,
     /// Whether `per_minute` has deferred a start.
     is_throttled: bool,
+    /// Whether the active subjects are those of a replaced rule, and so have no orders yet.
+    is_successor: bool,
     /// The last result, or that of the rule which this one replaces.
     pub targets: Arc<RuleTargets>,
 }
@@ -52,6 +55,29 @@ pub struct BalancerWatch {
 impl BalancerWatch {
     pub const fn reconsider(&mut self) {
         self.is_synced = false;
+    }
+
+    /// Forgets how long the hosts in service have matched, because the rule is suspended.
+    pub fn pause(&mut self) {
+        for Member { standing, .. } in &mut self.members {
+            if !standing.host.is_out {
+                (standing.reason, standing.host.claim) = (None, None);
+            }
+        }
+        self.reconsider();
+    }
+
+    /// Returns the watch for a rule that replaces this one. It can tell which hosts are new, and
+    /// keeps the drained hosts out if it `continues`.
+    pub fn successor(&self, continues: bool) -> Self {
+        let mut next = if continues {
+            self.clone()
+        } else {
+            Self::default()
+        };
+        (next.targets, next.is_successor) = (self.targets.clone(), continues);
+        next.reconsider();
+        next
     }
 
     /// See [`VerdictWatch::decide`](super::verdicts::VerdictWatch::decide).
@@ -81,6 +107,10 @@ impl BalancerWatch {
         if wait.is_some() {
             self.is_throttled = decision.over_per_minute > 0;
             self.active = active;
+            if std::mem::take(&mut self.is_successor) {
+                decision.started = self.active.all().iter().cloned().collect();
+                decision.ended.clear();
+            }
             for member in &mut self.members {
                 member.standing.host.is_out = self.active.all().contains(&member.subject);
             }
@@ -159,10 +189,14 @@ impl BalancerWatch {
         for reading in suspects.into_iter().filter_map(|index| view.read(index)) {
             let index = Some(reading.index);
             let member = known.next_if(|member| member.index == index);
-            let last = member
+            let mut last = member
                 .as_ref()
                 .map(|member| member.standing)
                 .unwrap_or_default();
+            if last.is_new && !view.verdicts.awaits_services(reading.host) {
+                last.hear();
+                has_changed = true;
+            }
             let seen = sighting(view, &reading, flapping.contains(&reading.index), wait);
             let standing = last.after(seen, wait, now);
             has_changed |= standing != last && !(standing.is_plain() && member.is_none());
@@ -249,12 +283,12 @@ impl BalancerWatch {
                     targets.tolerated.insert(subject.clone());
                 }
             }
-            targets
-                .overrun
-                .extend(plan.is_overrun.then(|| group.clone()));
-            decision
-                .over_at_most
-                .extend((held_back > 0).then_some((group, held_back)));
+            if plan.is_overrun {
+                targets.overrun.insert(group.clone());
+            }
+            if held_back > 0 {
+                decision.over_at_most.insert(group, held_back);
+            }
         }
         for subject in &decision.ended {
             active.end(subject);

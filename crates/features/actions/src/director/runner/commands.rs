@@ -142,10 +142,7 @@ fn lingering(view: &RuleView<'_>, subject: &Subject) -> Option<Candidate> {
     if !view.covers(index) || !fleet.judges(reading.host) {
         return None;
     }
-    let may_be_zombie = !rule.is_about_services()
-        && rule.lists(State::Zombie)
-        && (view.verdicts.has_dead_service(reading.host)
-            || view.verdicts.has_unheard_service(reading.host));
+    let may_be_zombie = !rule.is_about_services() && view.verdicts.awaits_services(reading.host);
     let is_up = reading.verdict.state().is_up() && !may_be_zombie;
     let flaps = || {
         rule.outlasts_flapping()

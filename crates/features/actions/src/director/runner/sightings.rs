@@ -5,7 +5,6 @@ use std::{cell::LazyCell, collections::HashSet};
 use heartprobe_fleet::Target;
 use heartprobe_live::events::Subject;
 use heartprobe_verdicts::{cause::Cause, verdict::State};
-use probe_common::index::TargetIndex;
 
 use super::view::{RuleReading, RuleView, SubjectIndex};
 use crate::{
@@ -78,11 +77,8 @@ pub fn new_hosts(
     suspects: &[SubjectIndex],
 ) -> Vec<Subject> {
     let (verdicts, overview) = (view.verdicts, view.verdicts.overview);
-    let awaits_services = |host: TargetIndex| {
-        verdicts.rule.lists(State::Zombie)
-            && view.covers(SubjectIndex::Target(host))
-            && (verdicts.has_unheard_service(host) || verdicts.has_dead_service(host))
-    };
+    let awaits_services =
+        |host| view.covers(SubjectIndex::Target(host)) && verdicts.awaits_services(host);
     let Some(old) = &last.fleet else {
         // With shards, the last run knew only its own.
         let added = overview.own.live.last_run.new_targets.get();

@@ -69,11 +69,18 @@ impl VerdictWatch {
         }
     }
 
-    /// Takes the last result of the rule that this one replaces, to tell which hosts are new.
-    pub fn succeed(&mut self, last: Arc<RuleTargets>) {
-        if let Decider::Balancer(watch) = &mut self.decider {
-            watch.targets = last;
+    /// Returns the watch for the `new` rule that replaces the `old` one. A changed `haproxy` rule
+    /// has another receiver, and a rule without some state must release its hosts.
+    pub fn successor(&self, old: &ActionRule, new: &ActionRule) -> Self {
+        let mut next = Self::new(new);
+        if let (Decider::Balancer(last), Decider::Balancer(watch)) =
+            (&self.decider, &mut next.decider)
+        {
+            let are_servers = !old.action.takes_orders() && !new.action.takes_orders();
+            let keeps_states = old.states.iter().all(|state| new.states.contains(state));
+            *watch = last.successor(are_servers && keeps_states);
         }
+        next
     }
 
     pub const fn skipped(&self) -> [usize; 2] {
@@ -89,7 +96,7 @@ impl VerdictWatch {
     pub fn pause(&mut self) {
         self.limit_notes.clear();
         match &mut self.decider {
-            Decider::Balancer(watch) => watch.reconsider(),
+            Decider::Balancer(watch) => watch.pause(),
             Decider::Command(watch) => watch.selection.pause(),
         }
     }

@@ -142,14 +142,8 @@ impl<'a> RuleView<'a> {
     }
 
     pub fn read(&self, index: SubjectIndex) -> Option<RuleReading> {
-        let (
-            verdicts,
-            RuleVerdicts {
-                rule,
-                overview,
-                now,
-            },
-        ) = (self.verdicts, self.verdicts);
+        let (verdicts, rule, overview) =
+            (self.verdicts, self.verdicts.rule, self.verdicts.overview);
         let (host, service, [announced, verdict], in_window) = match index {
             SubjectIndex::Target(host) => (
                 host,
@@ -181,7 +175,7 @@ impl<'a> RuleView<'a> {
             in_window,
             reason,
             has_evidence: reason.is_some()
-                && rule.has_evidence(self.observation, subject, state, now),
+                && rule.has_evidence(self.observation, subject, state, verdicts.now),
         })
     }
 
