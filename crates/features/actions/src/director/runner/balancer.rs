@@ -95,25 +95,17 @@ impl BalancerWatch {
             decision.ended = self.sync(view, orders, &suspects);
             (self.is_synced, self.wait) = (true, wait);
         }
-        let has_changed = self.observe(view, suspects, wait.unwrap_or_else(|| nanos(rule.wait)));
+        let has_changed = self.observe(view, &suspects, wait.unwrap_or_else(|| nanos(rule.wait)));
         self.active.expire_starts(now);
         let may_resume = self.is_throttled && self.active.may_start(rule.limits);
         if !is_stale && !has_changed && !may_resume {
             return None;
         }
-        // A follower only works out what its leader presumably decides.
-        let mut active = self.active.clone();
-        let targets = self.plan(view, &mut active, &mut decision);
-        if wait.is_some() {
-            self.is_throttled = decision.over_per_minute > 0;
-            self.active = active;
-            if std::mem::take(&mut self.is_successor) {
-                decision.started = self.active.all().iter().cloned().collect();
-                decision.ended.clear();
-            }
-            for member in &mut self.members {
-                member.standing.host.is_out = self.active.all().contains(&member.subject);
-            }
+        let targets = self.plan(view, wait.is_some(), &mut decision);
+        self.is_throttled = wait.is_some() && decision.over_per_minute > 0;
+        if std::mem::take(&mut self.is_successor) {
+            decision.started = self.active.all().iter().cloned().collect();
+            decision.ended.clear();
         }
         if !targets.is_same(&self.targets) {
             self.targets = targets.into();
@@ -166,11 +158,8 @@ impl BalancerWatch {
     }
 
     /// Looks at the members and the `suspects`. Returns whether any group has changed.
-    fn observe(&mut self, view: &RuleView<'_>, mut suspects: Vec<SubjectIndex>, wait: u64) -> bool {
+    fn observe(&mut self, view: &RuleView<'_>, suspects: &[SubjectIndex], wait: u64) -> bool {
         let (fleet, now) = (&view.verdicts.overview.fleet, view.verdicts.now);
-        suspects.extend(self.members.iter().filter_map(|member| member.index));
-        suspects.sort();
-        suspects.dedup();
         let flapping = if self.active.all().is_empty() {
             HashSet::new()
         } else {
@@ -182,59 +171,60 @@ impl BalancerWatch {
         }
         let mut has_changed = std::mem::replace(&mut self.flapping, by_group) != self.flapping;
 
-        let unlisted = self
-            .members
-            .partition_point(|member| member.index.is_none());
-        let mut known = self.members.split_off(unlisted).into_iter().peekable();
-        for reading in suspects.into_iter().filter_map(|index| view.read(index)) {
-            let index = Some(reading.index);
-            let member = known.next_if(|member| member.index == index);
-            let mut last = member
-                .as_ref()
-                .map(|member| member.standing)
-                .unwrap_or_default();
+        let look = |index: SubjectIndex, mut last: Standing| {
+            let reading = view.read(index)?;
             if last.is_new && !view.verdicts.awaits_services(reading.host) {
                 last.hear();
-                has_changed = true;
             }
-            let seen = sighting(view, &reading, flapping.contains(&reading.index), wait);
-            let standing = last.after(seen, wait, now);
-            has_changed |= standing != last && !(standing.is_plain() && member.is_none());
-            if !standing.is_plain() {
-                let subject = member.map(|member| member.subject);
-                let subject = subject.or_else(|| reading.index.subject(fleet));
-                self.members.extend(subject.map(|subject| Member {
-                    subject,
-                    index,
-                    standing,
-                }));
+            let seen = sighting(view, &reading, flapping.contains(&index), wait);
+            Some(last.after(seen, wait, now))
+        };
+        let mut known = self.members.iter().map(|member| member.index).peekable();
+        let added = suspects.iter().filter_map(|&index| {
+            while known.next_if(|&next| next < Some(index)).is_some() {}
+            if known.peek() == Some(&Some(index)) {
+                return None;
             }
+            let standing = look(index, Standing::default()).filter(|new| !new.is_plain())?;
+            let (subject, index) = (index.subject(fleet)?, Some(index));
+            Some(Member {
+                subject,
+                index,
+                standing,
+            })
+        });
+        let added: Vec<_> = added.collect();
+        self.members.retain_mut(|member| {
+            if let Some(next) = member.index.and_then(|index| look(index, member.standing)) {
+                has_changed |= std::mem::replace(&mut member.standing, next) != next;
+            }
+            !member.standing.is_plain()
+        });
+        if !added.is_empty() {
+            self.members.extend(added);
+            self.members.sort_by_key(|member| member.index);
+            has_changed = true;
         }
         has_changed
     }
 
-    /// Plans each group, and applies the result to the `active` subjects.
-    fn plan(
-        &mut self,
-        view: &RuleView<'_>,
-        active: &mut ActiveSubjects,
-        decision: &mut Decision,
-    ) -> RuleTargets {
-        let RuleVerdicts {
-            rule,
-            overview,
-            now,
-        } = view.verdicts;
+    /// Plans each group. A monitor that does not lead only works out what its leader presumably
+    /// decides.
+    fn plan(&mut self, view: &RuleView<'_>, leads: bool, decision: &mut Decision) -> RuleTargets {
+        let (rule, now) = (view.verdicts.rule, view.verdicts.now);
         let mut targets = RuleTargets {
-            fleet: Some(overview.fleet.clone()),
+            fleet: Some(view.verdicts.overview.fleet.clone()),
             ..RuleTargets::default()
         };
+        let mut preview = (!leads).then(|| self.active.clone());
+        let active = preview.as_mut().unwrap_or(&mut self.active);
+        let group_of = |member: &Member| member.subject.target().group.clone();
         let mut groups = BTreeMap::<_, Vec<_>>::new();
-        for member in &mut self.members {
-            groups
-                .entry(member.subject.target().group.clone())
-                .or_default()
-                .push(member);
+        let is_same_group = |one: &Member, next: &Member| {
+            Arc::ptr_eq(&one.subject.target().group, &next.subject.target().group)
+        };
+        for run in self.members.chunk_by_mut(is_same_group) {
+            groups.entry(group_of(&run[0])).or_default().extend(run);
         }
         for (group, members) in groups {
             let covered = view
@@ -261,9 +251,13 @@ impl BalancerWatch {
                     (true, false) if active.may_start(rule.limits) => {
                         active.start(subject.clone(), now, now);
                         decision.started.push(subject.clone());
+                        standing.host.is_out = leads;
                     }
                     (true, false) => decision.over_per_minute += 1,
-                    (false, true) => decision.ended.push(subject.clone()),
+                    (false, true) => {
+                        decision.ended.push(subject.clone());
+                        standing.host.is_out = !leads;
+                    }
                     _ => {}
                 }
                 held_back += usize::from(placement == Placement::HeldBack);
