@@ -1,6 +1,6 @@
 //! Reads the check of a service.
 
-use std::{ops::RangeInclusive, time::Duration};
+use std::{ops::RangeInclusive, path::Path, time::Duration};
 
 use heartprobe_values::{address, address::AddressKind};
 use heartprobe_yaml::{Field, keys};
@@ -37,6 +37,9 @@ const KINDS: &[(&str, Reader)] = &[
 keys!(FileKeys: path, fresh);
 
 const FRESH: RangeInclusive<Duration> = Duration::from_millis(1)..=Duration::from_hours(366 * 24);
+
+/// A command line with one of these needs a shell.
+const SHELL_SYNTAX: &str = "|&;<>()$`'\"\\*\n";
 
 /// Reads a check: a mapping with exactly one of the [`KINDS`].
 pub(super) fn read(field: &Field<'_>) -> Option<Check> {
@@ -75,18 +78,32 @@ fn read_tcp(field: &Field<'_>) -> Option<TcpCheck> {
 
 pub(super) fn read_command(field: &Field<'_>) -> Option<CommandCheck> {
     if field.is_text() {
-        let words: Vec<_> = field.text()?.split_whitespace().collect();
-        let words = words.join(", ");
+        let list = as_list(field.text()?.trim());
         return field.refuse(format!(
-            "expected a list, since no shell reads the command: [{words}]"
+            "expected a list, since no shell reads the command: [{list}]"
         ));
     }
     let argv = field.items().map(|item| item.text().map(Into::into));
-    let argv: Vec<String> = argv.collect::<Option<_>>()?;
-    if argv.first().is_none_or(String::is_empty) {
+    let mut argv: Vec<String> = argv.collect::<Option<_>>()?;
+    let Some(program) = argv.first_mut().filter(|program| !program.is_empty()) else {
         return field.refuse("expected a program: [PROGRAM, ARGUMENTS..]");
+    };
+    // A name without a slash is looked up in PATH. Up to 0.8.0, a path was relative to the working
+    // directory, so a program that exists only there is still found.
+    let beside = field.folder.join(&*program);
+    if program.contains('/') && (beside.exists() || !Path::new(program).exists()) {
+        *program = beside.to_string_lossy().into_owned();
     }
     Some(CommandCheck { argv })
+}
+
+/// Returns the items of a list that does the same as this command line.
+fn as_list(line: &str) -> String {
+    if line.contains(|character| SHELL_SYNTAX.contains(character)) {
+        format!("sh, -c, {line:?}")
+    } else {
+        line.split_whitespace().collect::<Vec<_>>().join(", ")
+    }
 }
 
 fn read_file(field: &Field<'_>) -> Option<FileCheck> {

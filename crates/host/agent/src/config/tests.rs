@@ -115,6 +115,22 @@ services:
 }
 
 #[test]
+fn path_of_a_program_is_relative_to_the_file() {
+    for (program, found) in [
+        ("bin/check", "/nonexistent/bin/check"),
+        ("/bin/check", "/bin/check"),
+        ("check", "check"),
+        // This exists only in the working directory.
+        ("src/lib.rs", "src/lib.rs"),
+    ] {
+        let service = format!("{{name: a, check: {{command: [{program}, a/b]}}}}");
+        let agent = read(&format!("{{monitors: [m], services: [{service}]}}")).unwrap();
+        let check = agent.services[0].check.to_string();
+        assert_eq!(check, format!("command {found} a/b"));
+    }
+}
+
+#[test]
 fn errors_name_their_place() {
     for (text, said) in [
         ("services: []", "agent.yml:1:1: monitors: missing"),
@@ -194,6 +210,10 @@ fn service_errors_are_reported() {
         (
             "{name: a, check: {command: curl -f x}}",
             "expected a list, since no shell reads the command: [curl, -f, x]",
+        ),
+        (
+            "{name: a, check: {command: 'curl -f \"$URL\" || exit 1'}}",
+            r#"no shell reads the command: [sh, -c, "curl -f \"$URL\" || exit 1"]"#,
         ),
         ("{name: a, check: {command: []}}", "expected a program"),
         (
