@@ -5,6 +5,7 @@ mod agent;
 mod agent_monitor;
 pub mod agent_program;
 mod beat;
+mod blind_checks;
 mod examples;
 mod guard;
 mod hearing;

@@ -1,8 +1,13 @@
-//! Checks whether a service works: one file for each kind of check, and `disk` for those that read files. A check that hangs
-//! delays no others.
+//! Checks whether a service works: one file for each kind of check. A check that hangs delays no
+//! others.
+//!
+//! Each check tells a [`Fault`] of the service from its own trouble, such as a denied permission.
+//! Only a fault is reported to the monitors, or leads to a restart.
 
 mod command;
+mod deadline;
 mod disk;
+mod failure;
 mod file;
 mod http;
 mod pid_file;
@@ -14,11 +19,17 @@ use std::{fmt, time::Duration};
 
 use heartprobe_http::redacted;
 use heartprobe_values::duration::show as show_duration;
-use tokio::time::timeout;
 
+use self::deadline::Deadline;
 pub use self::{
-    command::CommandCheck, file::FileCheck, http::HttpCheck, pid_file::PidFileCheck,
-    process::ProcessCheck, systemd::SystemdCheck, tcp::TcpCheck,
+    command::CommandCheck,
+    failure::{Failure, Fault},
+    file::FileCheck,
+    http::HttpCheck,
+    pid_file::PidFileCheck,
+    process::ProcessCheck,
+    systemd::{SystemdCheck, unit_property},
+    tcp::TcpCheck,
 };
 
 /// A check of a service.
@@ -40,46 +51,18 @@ pub enum Check {
     File(FileCheck),
 }
 
-/// Why a check did not pass, for the log.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Failure {
-    /// The service does not work.
-    Broken(String),
-    /// The check cannot decide whether it works.
-    Unclear(String),
-}
-
 impl Check {
     /// Runs it once, for at most `limit`.
     pub async fn run(&self, limit: Duration) -> Result<(), Failure> {
-        let outcome = async {
-            match self {
-                Self::Systemd(check) => Ok(check.run().await?),
-                Self::PidFile(check) => check.run().await,
-                Self::Process(check) => check.run(),
-                Self::Tcp(check) => Ok(check.run().await?),
-                Self::Http(check) => Ok(check.run().await?),
-                Self::Command(check) => Ok(check.run().await?),
-                Self::File(check) => Ok(check.run().await?),
-            }
-        };
-        timeout(limit, outcome)
-            .await
-            .unwrap_or_else(|_| Err(format!("no result within {}", show_duration(limit)).into()))
-    }
-}
-
-impl From<String> for Failure {
-    fn from(why: String) -> Self {
-        Self::Broken(why)
-    }
-}
-
-impl fmt::Display for Failure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let deadline = Deadline::after(limit);
         match self {
-            Self::Broken(why) => f.write_str(why),
-            Self::Unclear(why) => write!(f, "cannot tell: {why}"),
+            Self::Systemd(check) => deadline.for_checker("systemd", check.run()).await,
+            Self::PidFile(check) => deadline.for_checker("the file system", check.run()).await,
+            Self::Process(check) => check.run(),
+            Self::Tcp(check) => check.run(deadline).await,
+            Self::Http(check) => check.run(deadline).await,
+            Self::Command(check) => deadline.for_service(check.run()).await,
+            Self::File(check) => deadline.for_checker("the file system", check.run()).await,
         }
     }
 }

@@ -144,6 +144,7 @@ pub(super) async fn run(name: String, config: RestartConfig, counters: [IntCount
     let errors = format!("restart of {name}");
     let restarted = timeout(limits.wait, command.run_and_log(Some(errors))).await;
     let restarted = restarted
+        .map(|ended| ended.map_err(|failure| failure.to_string()))
         .unwrap_or_else(|_| Err(format!("not done within {}", show_duration(limits.wait))));
     match &restarted {
         Ok(()) => tracing::info!(service = %name, "{name} was restarted"),

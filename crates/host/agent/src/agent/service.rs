@@ -228,7 +228,7 @@ impl ServiceWatch {
         let was_alive = self.watched.as_ref().is_some_and(|w| w.passed.is_some());
         if was_alive && !self.is_alive(now) {
             let why = "its check is overdue".to_owned();
-            self.log_outcome(Err(why.into()), metrics);
+            self.log_outcome(Err(Failure::Unclear(why)), metrics);
         }
     }
 
@@ -295,7 +295,7 @@ async fn watch(wanted: config::ServiceConfig, index: usize, results: mpsc::Sende
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::checks::{Check, CommandCheck};
+    use crate::checks::{Check, CommandCheck, Fault};
 
     fn wanted(program: &str) -> config::ServiceConfig {
         config::ServiceConfig {
@@ -333,7 +333,7 @@ mod tests {
 
         service.watch(wanted("true"), 3, results.clone(), &mut checks);
         assert!(service.is_alive(now), "the same check still counts");
-        let broken = Failure::Broken("broken".into());
+        let broken = Failure::Broken(Fault::Exit(1));
         assert!(!service.record_check(Err(broken), None, now, &metrics));
         assert!(!service.is_alive(now), "at once");
         assert!(service.record_check(Ok(()), None, now, &metrics));
@@ -348,7 +348,7 @@ mod tests {
     async fn failure_is_reported_by_a_few_beats_if_configured() {
         let metrics = Metrics::new();
         let health = HostHealth { health: 0, boot: 7 };
-        let broken = || Err(Failure::Broken("broken".into()));
+        let broken = || Err(Failure::Broken(Fault::Exit(1)));
         for reports_at_once in [false, true] {
             let sequence = BeatSequence::new("h", "a", Duration::ZERO, false, 1);
             let mut service = ServiceWatch::new("a", sequence);

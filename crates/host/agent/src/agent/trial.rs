@@ -1,5 +1,7 @@
 //! `--check`: runs each check once, and asks the monitors whether they know this host and its services.
 
+mod user;
+
 use std::{
     collections::HashSet,
     fmt,
@@ -18,7 +20,8 @@ use crate::{
         endpoint::{EndpointName, MonitorEndpoint},
         socket::BeatSocket,
     },
-    config::{AgentConfig, OWN},
+    checks::Check,
+    config::{AgentConfig, OWN, ServiceConfig},
 };
 
 /// How often to ask a monitor, and how long to wait for each answer.
@@ -35,17 +38,17 @@ pub struct Trial {
 struct ResultRow {
     name: String,
     what: String,
-    found: Result<String, Fault>,
+    found: Result<String, Problem>,
 }
 
 /// Why a check or a monitor is not fine.
 #[derive(Debug, thiserror::Error)]
-enum Fault {
+enum Problem {
     #[error("FAILED: {0}")]
     Failed(String),
-    /// A monitor does not answer. It may be down, which must not keep a host from being set up.
+    /// This must not keep a host from being set up. For example, a silent monitor may be down.
     #[error("WARNING: {0}")]
-    Unreachable(String),
+    Warning(String),
 }
 
 /// Runs each check once, and asks each monitor for each service, all at the same time.
@@ -72,26 +75,49 @@ pub async fn run(config: AgentConfig) -> anyhow::Result<Trial> {
             (index, row)
         });
     }
-    let before = tasks.len();
+    let (before, has_checks) = (tasks.len(), !config.services.is_empty());
     for (index, service) in config.services.into_iter().enumerate() {
         tasks.spawn(async move {
-            let begun = Instant::now();
-            let found = service.check.run(service.timeout).await;
-            let took = Duration::from_millis(begun.elapsed().as_millis() as u64);
             let row = ResultRow {
-                name: service.name,
+                found: try_check(&service).await,
                 what: service.check.to_string(),
-                found: { found.map(|()| format!("works, {}", show_duration(took))) }
-                    .map_err(|failure| Fault::Failed(failure.to_string())),
+                name: service.name,
             };
             (before + index, row)
         });
     }
     let mut rows = tasks.join_all().await;
     rows.sort_by_key(|(index, _)| *index);
-    Ok(Trial {
-        rows: rows.into_iter().map(|(_, row)| row).collect(),
-    })
+    let mut rows: Vec<_> = rows.into_iter().map(|(_, row)| row).collect();
+    if has_checks && let Some(user) = user::other_user(config.socket.as_deref()).await {
+        rows.push(ResultRow {
+            name: OWN.into(),
+            what: "user".into(),
+            found: Err(Problem::Warning(format!(
+                "the agent runs as {user}, so its checks may find something else; repeat this \
+                 command with sudo -u {user}"
+            ))),
+        });
+    }
+    Ok(Trial { rows })
+}
+
+/// Runs a service's check once.
+async fn try_check(service: &ServiceConfig) -> Result<String, Problem> {
+    let begun = Instant::now();
+    let found = service.check.run(service.timeout).await;
+    let took = Duration::from_millis(begun.elapsed().as_millis() as u64);
+    found.map_err(|failure| Problem::Failed(failure.to_string()))?;
+    if let Check::Systemd(check) = &service.check
+        && check.has_no_process().await
+    {
+        return Err(Problem::Warning(format!(
+            "{} is active without a process, so it stays active after a crash; check the unit \
+             that runs the service",
+            check.unit
+        )));
+    }
+    Ok(format!("works, {}", show_duration(took)))
 }
 
 /// Asks a monitor whether it knows these services of this host. The query is a beat with the number 0, which changes nothing on the
@@ -104,11 +130,11 @@ struct ServiceQuery {
 }
 
 impl ServiceQuery {
-    async fn ask(&self, monitor: EndpointName, socket: BeatSocket) -> Result<String, Fault> {
+    async fn ask(&self, monitor: EndpointName, socket: BeatSocket) -> Result<String, Problem> {
         let address = MonitorEndpoint::follow(monitor)
             .first_lookup()
             .await
-            .map_err(Fault::Failed)?;
+            .map_err(Problem::Failed)?;
         let mut open: HashSet<&str> = self.services.iter().map(|name| &**name).collect();
         let mut unknown = Vec::new();
         for _ in 0..ATTEMPTS {
@@ -116,7 +142,7 @@ impl ServiceQuery {
                 let beat = self.question(service);
                 let sent = socket.send(&beat, address);
                 sent.map_err(|error| {
-                    Fault::Unreachable(format!("cannot send to {address}: {error}"))
+                    Problem::Warning(format!("cannot send to {address}: {error}"))
                 })?;
             }
             let answers = async {
@@ -135,20 +161,20 @@ impl ServiceQuery {
         if !unknown.is_empty() {
             unknown.sort_unstable();
             let unknown = unknown.join(", ");
-            Err(Fault::Failed(format!(
+            Err(Problem::Failed(format!(
                 "{address} does not know {unknown} of host {host}: add it there, or correct host:"
             )))
         } else if open.is_empty() {
             Ok(format!("{address} knows host {host} and its services"))
         } else if open.len() == self.services.len() {
-            Err(Fault::Unreachable(format!(
+            Err(Problem::Warning(format!(
                 "no answer from {address}: it is down, has another key, or a firewall drops UDP"
             )))
         } else {
             let mut open: Vec<&str> = open.into_iter().collect();
             open.sort_unstable();
             let open = open.join(", ");
-            Err(Fault::Unreachable(format!(
+            Err(Problem::Warning(format!(
                 "no answer from {address} about {open} of host {host}"
             )))
         }
@@ -181,7 +207,7 @@ impl Trial {
         !self
             .rows
             .iter()
-            .any(|row| matches!(row.found, Err(Fault::Failed(_))))
+            .any(|row| matches!(row.found, Err(Problem::Failed(_))))
     }
 }
 
@@ -196,7 +222,7 @@ impl fmt::Display for Trial {
         for row in &self.rows {
             let found = match &row.found {
                 Ok(found) => found.clone(),
-                Err(fault) => fault.to_string(),
+                Err(problem) => problem.to_string(),
             };
             writeln!(f, "{:<name$}  {:<what$}  {found}", row.name, row.what)?;
         }
@@ -244,7 +270,7 @@ mod tests {
             timeout,
         };
         let found = query.ask(name, BeatSocket::open([key; 2]).await).await;
-        found.map_err(|fault| fault.to_string())
+        found.map_err(|problem| problem.to_string())
     }
 
     #[tokio::test]

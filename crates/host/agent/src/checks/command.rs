@@ -6,7 +6,19 @@ use std::{
 };
 
 use heartprobe_os::command::{RunningCommand, log_output};
-use tokio::process;
+use rustix::process::Signal;
+use tokio::{io::AsyncReadExt as _, process};
+
+use super::{Failure, Fault};
+
+/// With these, a command would talk to systemd in the agent's name.
+const SYSTEMD_VARIABLES: [&str; 3] = ["NOTIFY_SOCKET", "WATCHDOG_PID", "WATCHDOG_USEC"];
+
+/// The exit codes of a shell that cannot run a program, or cannot find it.
+const NOT_RUN: [i32; 2] = [126, 127];
+
+/// How much of a command's output is read, bytes.
+const MAX_OUTPUT: u64 = 4096;
 
 /// A program and its arguments, without a shell.
 #[derive(Clone, Debug)]
@@ -16,41 +28,75 @@ pub struct CommandCheck {
 }
 
 impl CommandCheck {
-    /// Runs it. If this is dropped before the end, the command and everything that it has started are killed.
-    pub async fn run(&self) -> Result<(), String> {
+    /// Creates it from a program and its arguments.
+    pub fn of(argv: &[&str]) -> Self {
+        let argv = argv.iter().map(|&word| word.into()).collect();
+        Self { argv }
+    }
+
+    /// Runs it. If this is dropped before the end, the command and everything that it has started
+    /// are killed.
+    pub async fn run(&self) -> Result<(), Failure> {
         self.run_and_log(None).await
     }
 
-    /// Works like [`Self::run`], and logs the first lines of standard error under `name`, if one is given.
-    pub async fn run_and_log(&self, name: Option<String>) -> Result<(), String> {
-        let Some((program, arguments)) = self.argv.split_first() else {
-            return Err("missing command".into());
-        };
-        let mut command = process::Command::new(program);
-        command
-            .args(arguments)
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(name.as_ref().map_or_else(Stdio::null, |_| Stdio::piped()));
-        let running = RunningCommand::start(&mut command);
-        let mut running = running.map_err(|error| format!("cannot run {program}: {error}"))?;
+    /// Works like [`Self::run`], and logs the first lines of standard error under `name`, if one is
+    /// given.
+    pub async fn run_and_log(&self, name: Option<String>) -> Result<(), Failure> {
+        let errors = name.as_ref().map_or_else(Stdio::null, |_| Stdio::piped());
+        let mut running = self.start(Stdio::null(), errors)?;
         if let (Some(name), Some(errors)) = (name, running.child.stderr.take()) {
-            // Keep reading in the background, because a service that the command started may go on writing to the pipe.
+            // A service that the command started may go on writing to the pipe.
             tokio::spawn(log_output(name, errors));
         }
-        let status = running.wait().await;
-        match status {
-            Ok(status) if status.success() => Ok(()),
-            Ok(status) => Err(said(status)),
-            Err(error) => Err(format!("cannot wait for {program}: {error}")),
+        self.wait(running).await
+    }
+
+    /// Runs it, and returns its standard output if it succeeds.
+    pub async fn output(&self) -> Option<String> {
+        let mut running = self.start(Stdio::piped(), Stdio::null()).ok()?;
+        let mut output = running.child.stdout.take()?.take(MAX_OUTPUT);
+        let mut text = String::new();
+        output.read_to_string(&mut text).await.ok()?;
+        self.wait(running).await.ok().map(|()| text)
+    }
+
+    /// Returns the program.
+    pub fn program(&self) -> &str {
+        self.argv.first().map_or("", String::as_str)
+    }
+
+    fn start(&self, output: Stdio, errors: Stdio) -> Result<RunningCommand, Failure> {
+        let program = self.program();
+        let mut command = process::Command::new(program);
+        command.args(self.argv.iter().skip(1));
+        command.stdin(Stdio::null()).stdout(output).stderr(errors);
+        for variable in SYSTEMD_VARIABLES {
+            command.env_remove(variable);
         }
+        RunningCommand::start(&mut command)
+            .map_err(|error| Failure::Unclear(format!("cannot run {program}: {error}")))
+    }
+
+    async fn wait(&self, mut running: RunningCommand) -> Result<(), Failure> {
+        let program = self.program();
+        let lost = |error| Failure::Unclear(format!("cannot wait for {program}: {error}"));
+        judge(program, running.wait().await.map_err(lost)?)
     }
 }
 
-fn said(status: ExitStatus) -> String {
-    match (status.code(), status.signal()) {
-        (Some(code), _) => format!("exited with {code}"),
-        (None, Some(signal)) => format!("was killed by signal {signal}"),
-        (None, None) => "ended".into(),
+fn judge(program: &str, status: ExitStatus) -> Result<(), Failure> {
+    match (status.code(), status.signal().unwrap_or_default()) {
+        (Some(0), _) => Ok(()),
+        (Some(code), _) if NOT_RUN.contains(&code) => Err(Failure::Unclear(format!(
+            "{program} exited with {code}: a program is missing, or may not be run"
+        ))),
+        (Some(code), _) => Err(Fault::Exit(code).into()),
+        // When systemd stops the agent, it sends this signal to the running checks too. Other
+        // signals can be a check's own verdict, as with `timeout -s KILL`.
+        (None, signal) if signal == Signal::TERM.as_raw() => {
+            Err(Failure::Unclear(format!("{program} was ended by SIGTERM")))
+        }
+        (None, signal) => Err(Fault::Signal(signal).into()),
     }
 }

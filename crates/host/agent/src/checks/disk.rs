@@ -1,9 +1,11 @@
 //! Accesses a file system, which may hang for ever (on a network, or a broken disk).
 
-use std::sync::Arc;
+use std::{io, path::Path, sync::Arc};
 
 use heartprobe_os::threads;
 use tokio::sync::{Mutex, TryLockError};
+
+use super::{Failure, Fault};
 
 /// Serialises the accesses of one check, so that a hanging file system blocks one thread instead of one more each interval.
 #[derive(Debug, Default)]
@@ -11,17 +13,26 @@ pub struct Disk(Arc<Mutex<()>>);
 
 impl Disk {
     /// Accesses the file system on a separate thread.
-    pub async fn run<E: From<String> + Send + 'static>(
+    pub async fn run<T: Send + 'static>(
         &self,
-        check: impl FnOnce() -> Result<(), E> + Send + 'static,
-    ) -> Result<(), E> {
-        let turn = self.0.clone().try_lock_owned();
-        let hangs = |_: TryLockError| "an earlier check of the file still hangs".to_owned();
-        let turn = turn.map_err(hangs)?;
-        let checking = threads::run(move || {
+        access: impl FnOnce() -> Result<T, Failure> + Send + 'static,
+    ) -> Result<T, Failure> {
+        let hangs =
+            |_: TryLockError| Failure::Unclear("an earlier check of the file still hangs".into());
+        let turn = self.0.clone().try_lock_owned().map_err(hangs)?;
+        let accessing = threads::run(move || {
             let _turn = turn;
-            check()
+            access()
         });
-        checking.await.map_err(|error| error.to_string())?
+        let no_thread = |error: io::Error| Failure::Unclear(error.to_string());
+        accessing.await.map_err(no_thread)?
+    }
+}
+
+/// Returns what it means that a file cannot be read. Only a missing file is the service's fault.
+pub fn failure(path: &Path, error: &io::Error) -> Failure {
+    match error.kind() {
+        io::ErrorKind::NotFound => Fault::NoFile(path.to_owned()).into(),
+        _ => Failure::Unclear(format!("cannot read {}: {error}", path.display())),
     }
 }

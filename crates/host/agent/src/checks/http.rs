@@ -1,7 +1,13 @@
 //! Checks that a page is served: GET is answered with 2xx.
 
-use heartprobe_http::{HttpClient, parse_url, redacted};
-use hyper::{Request, Uri, body::Bytes};
+use heartprobe_http::{HttpClient, HttpError, parse_url, redacted};
+use hyper::{Request, StatusCode, Uri, body::Bytes};
+use tokio_rustls::rustls::{
+    CertificateError::{Expired, ExpiredContext},
+    Error::InvalidCertificate,
+};
+
+use super::{Deadline, Failure, Fault, TcpCheck};
 
 /// A page.
 #[derive(Debug)]
@@ -19,15 +25,59 @@ impl HttpCheck {
     }
 
     /// Requests the page, without a proxy, and without following redirects.
-    pub async fn run(&self) -> Result<(), String> {
-        let request = Request::get(&self.uri).body(Bytes::new());
-        let request = request.map_err(|error| error.to_string())?;
-        let answer = HttpClient::direct().send(request, 0).await;
-        let status = answer.map_err(|error| format!("{error:#}"))?.status();
-        if status.is_success() {
-            Ok(())
-        } else {
-            Err(format!("{} answered {status}", redacted(&self.uri)))
+    pub(super) async fn run(&self, deadline: Deadline) -> Result<(), Failure> {
+        // The client's errors do not tell whether the name or this host is to blame. A lookup
+        // beside the request does, and so does a plain connection after a failed one.
+        let server = self.server();
+        let (addresses, answer) = tokio::join!(
+            server.resolve(deadline),
+            deadline.for_service(async { Ok(self.request().await) })
+        );
+        match answer {
+            Ok(Ok(status)) if status.is_success() => Ok(()),
+            Ok(Ok(status)) => {
+                let url = redacted(&self.uri);
+                Err(Fault::Status { url, status }.into())
+            }
+            Ok(Err(error @ HttpError::Connect { .. })) => {
+                deadline.for_service(server.connect(&addresses?)).await?;
+                Err(failure(&error))
+            }
+            Ok(Err(error)) => Err(failure(&error)),
+            Err(late) => addresses.and(Err(late)),
         }
+    }
+
+    async fn request(&self) -> Result<StatusCode, HttpError> {
+        let request = Request::get(&self.uri).body(Bytes::new());
+        let request = request.map_err(anyhow::Error::from)?;
+        Ok(HttpClient::direct().send(request, 0).await?.status())
+    }
+
+    fn server(&self) -> TcpCheck {
+        let is_tls = self.uri.scheme_str() == Some("https");
+        let host = self.uri.host().unwrap_or_default();
+        TcpCheck {
+            host: host.trim_matches(['[', ']']).into(),
+            port: self.uri.port_u16().unwrap_or(if is_tls { 443 } else { 80 }),
+        }
+    }
+}
+
+/// An expired certificate fails the service's users too. Any other may only be unknown to this
+/// host, or be for another name than the check uses.
+fn failure(error: &HttpError) -> Failure {
+    let is_unclear = match error {
+        HttpError::Tls {
+            cause: InvalidCertificate(why),
+            ..
+        } => !matches!(why, Expired | ExpiredContext { .. }),
+        HttpError::Request(_) => true,
+        _ => false,
+    };
+    if is_unclear {
+        Failure::Unclear(error.to_string())
+    } else {
+        Fault::NoResponse(error.to_string()).into()
     }
 }

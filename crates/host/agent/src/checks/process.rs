@@ -1,19 +1,24 @@
 //! Checks that a process with some name runs, by procfs (proc(5)).
 
 use std::{
-    fs,
+    fs, io,
     sync::atomic::{AtomicU32, Ordering::Relaxed},
+    time::Duration,
 };
 
 use rustix::{
     io::Errno,
+    param::clock_ticks_per_second,
     process::{Pid, test_kill_process},
 };
 
-use super::Failure;
+use super::{Failure, Fault, failure::is_shortage};
 
 /// The kernel stores this many bytes of a process name (`TASK_COMM_LEN` without the final zero).
 const COMM: usize = 15;
+
+/// The place of `starttime` in `/proc/PID/stat`, counted from the state.
+const START_TIME: usize = 19;
 
 /// Processes with one name.
 #[derive(Debug)]
@@ -35,51 +40,74 @@ impl ProcessCheck {
 
     /// Looks for a running process.
     pub fn run(&self) -> Result<(), Failure> {
-        if self.is(self.found.load(Relaxed)) {
+        if self.is(self.found.load(Relaxed)) == Ok(true) {
             return Ok(());
         }
-        let unclear = |error| Failure::Unclear(format!("cannot read /proc: {error}"));
-        let all = fs::read_dir("/proc").map_err(unclear)?;
-        let pids = all
-            .flatten()
-            .filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
-        match pids.into_iter().find(|&pid| self.is(pid)) {
-            Some(pid) => {
-                self.found.store(pid, Relaxed);
-                Ok(())
+        let mut failure = Fault::NoProcess(self.name.clone()).into();
+        for entry in fs::read_dir("/proc").map_err(|error| unreadable(&error))? {
+            let name = entry.map_err(|error| unreadable(&error))?.file_name();
+            let Some(pid) = name.to_str().and_then(|name| name.parse().ok()) else {
+                continue;
+            };
+            match self.is(pid) {
+                Ok(true) => {
+                    self.found.store(pid, Relaxed);
+                    return Ok(());
+                }
+                Ok(false) => {}
+                Err(unclear) => failure = unclear,
             }
-            // PID 1 always exists, so it is unreadable only if procfs hides the processes of other users.
-            None if fs::read("/proc/1/comm").is_err() => Err(Failure::Unclear(
+        }
+        // PID 1 always exists, so it is unreadable only if procfs hides other users' processes.
+        match fs::read("/proc/1/comm") {
+            Ok(_) => Err(failure),
+            Err(error) if is_shortage(&error) => Err(unreadable(&error)),
+            Err(_) => Err(Failure::Unclear(
                 "/proc hides the processes of other users (hidepid); use another check".into(),
             )),
-            None => Err(format!("no running process is named {}", self.name).into()),
         }
     }
 
-    fn is(&self, pid: u32) -> bool {
+    fn is(&self, pid: u32) -> Result<bool, Failure> {
         let name = self.name.as_bytes();
-        let comm = fs::read(format!("/proc/{pid}/comm"));
-        comm.is_ok_and(|comm| comm.trim_ascii_end() == &name[..name.len().min(COMM)])
-            && lives(pid) == Ok(true)
+        match fs::read(format!("/proc/{pid}/comm")) {
+            Ok(comm) if comm.trim_ascii_end() == &name[..name.len().min(COMM)] => {
+                Ok(running_since(pid)?.is_some())
+            }
+            Err(error) if is_shortage(&error) => Err(unreadable(&error)),
+            _ => Ok(false),
+        }
     }
 }
 
-/// Returns whether a process exists and has not ended. A zombie has ended.
+fn unreadable(error: &io::Error) -> Failure {
+    Failure::Unclear(format!("cannot read /proc: {error}"))
+}
+
+/// Returns how long after the boot a process began; `None` if it has ended, as a zombie has.
 ///
 /// # Errors
 /// If it exists, but procfs does not show its state.
-pub fn lives(pid: u32) -> Result<bool, Failure> {
+pub fn running_since(pid: u32) -> Result<Option<Duration>, Failure> {
     let path = format!("/proc/{pid}/stat");
-    match fs::read_to_string(&path) {
-        // Its name is in parentheses before the state, and may contain parentheses itself.
-        Ok(stat) => Ok(stat
-            .rsplit_once(") ")
-            .is_some_and(|(_, rest)| !rest.starts_with(['Z', 'X', 'x']))),
-        Err(error) if exists(pid) => Err(Failure::Unclear(format!(
-            "process {pid} exists, but {path} cannot be read: {error}"
-        ))),
-        Err(_) => Ok(false),
-    }
+    let stat = match fs::read(&path) {
+        Ok(stat) => stat,
+        Err(error) if exists(pid) => {
+            return Err(Failure::Unclear(format!(
+                "process {pid} exists, but {path} cannot be read: {error}"
+            )));
+        }
+        Err(_) => return Ok(None),
+    };
+    // Its name is in parentheses before the state, and may contain any byte.
+    let stat = String::from_utf8_lossy(&stat);
+    let fields = stat.rsplit_once(") ").map(|(_, fields)| fields);
+    let fields = fields.filter(|fields| !fields.starts_with(['Z', 'X', 'x']));
+    Ok(fields.map(|fields| {
+        let ticks = fields.split(' ').nth(START_TIME);
+        let ticks: u64 = ticks.and_then(|ticks| ticks.parse().ok()).unwrap_or(0);
+        Duration::from_secs(ticks / clock_ticks_per_second())
+    }))
 }
 
 /// Returns whether a process exists, by signal 0, which also works if procfs hides it.

@@ -1,6 +1,17 @@
 //! Checks that a unit of systemd is active, by `systemctl`, which every version of systemd has.
 
-use super::CommandCheck;
+use std::time::Duration;
+
+use tokio::time::timeout;
+
+use super::{CommandCheck, Failure, Fault};
+
+/// The exit codes of `systemctl is-active` for a unit that is not active, or does not exist. With
+/// any other code, it has no answer from systemd.
+const NOT_ACTIVE: [i32; 2] = [3, 4];
+
+/// How long to wait for a property of a unit.
+const PROPERTY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A unit.
 #[derive(Debug)]
@@ -11,12 +22,31 @@ pub struct SystemdCheck {
 
 impl SystemdCheck {
     /// Asks systemd.
-    pub async fn run(&self) -> Result<(), String> {
-        let argv = ["systemctl", "is-active", "--quiet", "--", &self.unit];
-        let command = CommandCheck {
-            argv: argv.map(Into::into).into(),
-        };
-        let outcome = command.run().await;
-        outcome.map_err(|error| format!("{} is not active: systemctl {error}", self.unit))
+    pub async fn run(&self) -> Result<(), Failure> {
+        let unit = &self.unit;
+        let command = CommandCheck::of(&["systemctl", "is-active", "--quiet", "--", unit]);
+        command.run().await.map_err(|failure| match failure {
+            Failure::Broken(Fault::Exit(code)) if NOT_ACTIVE.contains(&code) => {
+                Fault::InactiveUnit(unit.clone()).into()
+            }
+            Failure::Broken(fault) => Failure::Unclear(format!(
+                "cannot ask systemd about {unit}: systemctl {fault}"
+            )),
+            unclear @ Failure::Unclear(_) => unclear,
+        })
     }
+
+    /// Returns whether the unit is active without a process, so that no crash can change its state.
+    pub async fn has_no_process(&self) -> bool {
+        self.unit.ends_with(".target")
+            || unit_property(&self.unit, "SubState").await.as_deref() == Some("exited")
+    }
+}
+
+/// Returns a property of a unit, if systemd can be asked.
+pub async fn unit_property(unit: &str, name: &str) -> Option<String> {
+    let command = CommandCheck::of(&["systemctl", "show", "--property", name, "--", unit]);
+    let line = timeout(PROPERTY_TIMEOUT, command.output()).await.ok()??;
+    let value = line.trim_end().strip_prefix(name)?.strip_prefix('=')?;
+    Some(value.to_owned())
 }

@@ -24,9 +24,7 @@ impl Drop for Ended {
 }
 
 fn command(argv: &[&str]) -> Check {
-    Check::Command(CommandCheck {
-        argv: argv.iter().map(|&word| word.into()).collect(),
-    })
+    Check::Command(CommandCheck::of(argv))
 }
 
 #[track_caller]
@@ -35,21 +33,40 @@ fn fails(outcome: Result<(), impl ToString + fmt::Debug>, because: &str) {
     assert!(said.contains(because), "{because:?} is not in {said:?}");
 }
 
+/// Like [`fails`], and the service is to blame.
+#[track_caller]
+fn is_broken(outcome: Result<(), Failure>, because: &str) {
+    assert!(matches!(outcome, Err(Failure::Broken(_))), "{outcome:?}");
+    fails(outcome, because);
+}
+
+/// Like [`fails`], and the service is not to blame.
+#[track_caller]
+fn is_unclear(outcome: Result<(), Failure>, because: &str) {
+    assert!(matches!(outcome, Err(Failure::Unclear(_))), "{outcome:?}");
+    fails(outcome, because);
+}
+
 #[tokio::test]
 async fn command_check_uses_the_exit_code() {
     assert_eq!(command(&["true"]).run(LIMIT).await, Ok(()));
-    fails(
+    is_broken(
         command(&["sh", "-c", "exit 3"]).run(LIMIT).await,
         "exited with 3",
     );
-    fails(
+    is_broken(
         command(&["sh", "-c", "kill -9 $$"]).run(LIMIT).await,
         "signal 9",
     );
-    fails(
-        command(&["/nonexistent/check"]).run(LIMIT).await,
-        "cannot run /nonexistent/check",
-    );
+    for (argv, because) in [
+        (&["/nonexistent/check"][..], "cannot run /nonexistent/check"),
+        (&["/dev/null"], "cannot run /dev/null"),
+        (&["sh", "-c", "/nonexistent/check"], "exited with 127"),
+        (&["sh", "-c", "/dev/null"], "exited with 126"),
+        (&["sh", "-c", "kill $$"], "SIGTERM"),
+    ] {
+        is_unclear(command(argv).run(LIMIT).await, because);
+    }
 }
 
 #[tokio::test]
@@ -65,13 +82,13 @@ async fn hanging_command_is_killed_with_its_children() {
     // The file shows that the shell has started the other process.
     let pid = loop {
         let limit = Duration::from_millis(500);
-        fails(hanging.run(limit).await, "no result within 500ms");
+        is_broken(hanging.run(limit).await, "no result within 500ms");
         if let Ok(pid) = fs::read_to_string(&file) {
             break pid.trim().parse().unwrap();
         }
     };
     let begun = Instant::now();
-    while process::lives(pid) == Ok(true) {
+    while matches!(process::running_since(pid), Ok(Some(_))) {
         assert!(begun.elapsed() < LIMIT, "{pid} lives on");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
@@ -87,7 +104,7 @@ async fn port_check_requires_an_open_port() {
     });
     assert_eq!(check.run(LIMIT).await, Ok(()));
     drop(listener);
-    fails(check.run(LIMIT).await, "cannot connect to 127.0.0.1");
+    is_broken(check.run(LIMIT).await, "cannot connect to 127.0.0.1");
 }
 
 /// Answers one request with this text, and closes the connection.
@@ -119,16 +136,16 @@ async fn http_check_requires_a_good_response() {
     let long = serve_once("HTTP/1.1 200 OK\r\nContent-Length: 100000\r\n\r\nthe beginning");
     assert_eq!(page(&long, LIMIT).await, Ok(()));
     let broken = serve_once("HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\n\r\n");
-    fails(page(&broken, LIMIT).await, "answered 503");
+    is_broken(page(&broken, LIMIT).await, "answered 503");
     let elsewhere = serve_once("HTTP/1.1 302 Found\r\nLocation: /\r\nContent-Length: 0\r\n\r\n");
-    fails(page(&elsewhere, LIMIT).await, "answered 302");
+    is_broken(page(&elsewhere, LIMIT).await, "answered 302");
     let nonsense = serve_once("SSH-2.0-OpenSSH\r\n");
-    fails(page(&nonsense, LIMIT).await, "no answer from 127.0.0.1");
+    is_broken(page(&nonsense, LIMIT).await, "no answer from 127.0.0.1");
 
     // The kernel accepts the connection, and nobody answers.
     let mute = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}/", mute.local_addr().unwrap());
-    fails(
+    is_broken(
         page(&url, Duration::from_millis(50)).await,
         "no result within 50ms",
     );
@@ -139,14 +156,14 @@ async fn file_check_requires_a_recent_file() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("stamp");
     let check = Check::File(FileCheck::new(path.clone(), Duration::from_mins(10)));
-    fails(check.run(LIMIT).await, "cannot check");
+    is_broken(check.run(LIMIT).await, "does not exist");
     let file = fs::File::create(&path).unwrap();
     assert_eq!(check.run(LIMIT).await, Ok(()));
     let hours = |hours| Duration::from_hours(hours);
     file.set_modified(SystemTime::now() - hours(3)).unwrap();
-    fails(check.run(LIMIT).await, "was written 3h ago, not within 10m");
+    is_broken(check.run(LIMIT).await, "was written 3h ago, not within 10m");
     file.set_modified(SystemTime::now() + hours(4)).unwrap();
-    fails(check.run(LIMIT).await, "in the future; correct the clock");
+    is_unclear(check.run(LIMIT).await, "in the future; correct the clock");
     let soon = SystemTime::now() + Duration::from_secs(5);
     file.set_modified(soon).unwrap();
     assert_eq!(check.run(LIMIT).await, Ok(()), "clocks differ a little");
@@ -156,15 +173,50 @@ async fn file_check_requires_a_recent_file() {
 async fn hanging_file_system_uses_one_thread() {
     let disk = disk::Disk::default();
     let (go_on, wait) = std::sync::mpsc::channel::<()>();
-    let hangs = disk.run(move || wait.recv().map_err(|error| error.to_string()));
-    assert!(timeout(Duration::from_millis(20), hangs).await.is_err());
-    fails(disk.run(|| Ok::<_, String>(())).await, "still hangs");
+    let hangs = disk.run(move || wait.recv().or(Ok(())));
+    let deadline = Deadline::after(Duration::from_millis(20));
+    is_unclear(deadline.for_checker("a disk", hangs).await, "within 20ms");
+    is_unclear(disk.run(|| Ok(())).await, "still hangs");
     drop(go_on);
     let begun = Instant::now();
-    while disk.run(|| Ok::<_, String>(())).await.is_err() {
+    while disk.run(|| Ok(())).await.is_err() {
         assert!(begun.elapsed() < LIMIT);
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
+}
+
+#[test]
+fn step_of_the_clock_does_not_change_the_age_of_a_file() {
+    let (written, begin, minutes) = (SystemTime::now(), Instant::now(), Duration::from_mins);
+    for stepped in [written + minutes(600), written - minutes(600)] {
+        let check = FileCheck::new("stamp".into(), minutes(10));
+        assert_eq!(check.judge(written, written + minutes(1), begin), Ok(()));
+        assert_eq!(check.judge(written, stepped, begin + minutes(9)), Ok(()));
+        let later = check.judge(written, stepped, begin + minutes(10));
+        is_broken(later, "written 11m ago");
+    }
+}
+
+#[test]
+fn step_of_the_clock_makes_no_pid_file_stale() {
+    let (boot, days) = (SystemTime::now(), Duration::from_hours(72));
+    let began = Duration::from_secs(20);
+    let is_reused = |written, boots| pid_file::is_reused(written, began, boots);
+    assert!(!is_reused(boot + began, [Some(boot); 2]));
+    assert!(is_reused(boot - days, [Some(boot); 2]));
+    assert!(!is_reused(boot + began, [Some(boot + days), Some(boot)]));
+    assert!(!is_reused(boot - days, [Some(boot - days), Some(boot)]));
+    assert!(!is_reused(boot - days, [Some(boot), None]));
+}
+
+#[tokio::test]
+async fn paused_agent_blames_no_service() {
+    let paused = async {
+        thread::sleep(Duration::from_millis(1100));
+        std::future::pending().await
+    };
+    let deadline = Deadline::after(Duration::from_millis(1));
+    is_unclear(deadline.for_service(paused).await, "the agent was paused");
 }
 
 fn pid_file(path: &Path) -> Check {
@@ -176,11 +228,14 @@ async fn pid_file_check_requires_a_running_process() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("pid");
     let check = pid_file(&path);
-    fails(check.run(LIMIT).await, "cannot read");
+    is_broken(check.run(LIMIT).await, "does not exist");
     fs::write(&path, format!("{}\n", std::process::id())).unwrap();
     assert_eq!(check.run(LIMIT).await, Ok(()));
+    let file = fs::File::options().write(true).open(&path).unwrap();
+    file.set_modified(SystemTime::UNIX_EPOCH).unwrap();
+    is_broken(check.run(LIMIT).await, "began long after");
     fs::write(&path, "postmaster").unwrap();
-    fails(check.run(LIMIT).await, "contains no process id");
+    is_broken(check.run(LIMIT).await, "contains no process id");
 
     let mut child = Ended(Program::new("sleep").arg("600").spawn().unwrap());
     fs::write(&path, child.0.id().to_string()).unwrap();
@@ -193,7 +248,7 @@ async fn pid_file_check_requires_a_running_process() {
     }
     assert!(Path::new("/proc").join(child.0.id().to_string()).exists());
     child.0.wait().unwrap();
-    fails(check.run(LIMIT).await, "is not running");
+    is_broken(check.run(LIMIT).await, "is not running");
 }
 
 #[tokio::test]
@@ -204,7 +259,7 @@ async fn process_check_finds_a_process_by_name() {
     let program: PathBuf = folder.path().join(name);
     fs::copy("/bin/sleep", &program).unwrap();
     let check = Check::Process(ProcessCheck::new(name.into()));
-    fails(
+    is_broken(
         check.run(LIMIT).await,
         "no running process is named heartprobe-sleeper-1",
     );
@@ -223,11 +278,13 @@ async fn process_check_finds_a_process_by_name() {
 }
 
 #[tokio::test]
-async fn unknown_unit_is_not_active() {
+async fn unknown_unit_does_not_pass() {
     let unit = "heartprobe-no-such.service".to_owned();
-    let check = Check::Systemd(SystemdCheck { unit });
-    fails(
-        check.run(LIMIT).await,
-        "heartprobe-no-such.service is not active",
+    // This machine may have no systemd.
+    assert!(
+        Check::Systemd(SystemdCheck { unit })
+            .run(LIMIT)
+            .await
+            .is_err()
     );
 }

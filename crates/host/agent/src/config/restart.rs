@@ -27,16 +27,8 @@ pub(super) fn read(field: &Field<'_>) -> Option<RestartConfig> {
     let keys = RestartKeys::read(field)?;
     let command = match (keys.restart.given(), keys.command.given()) {
         (Some(unit), None) => {
-            let argv = [
-                "systemctl",
-                "--no-ask-password",
-                "restart",
-                "--",
-                read_name(unit)?,
-            ];
-            CommandCheck {
-                argv: argv.map(Into::into).into(),
-            }
+            let unit = read_name(unit)?;
+            CommandCheck::of(&["systemctl", "--no-ask-password", "restart", "--", unit])
         }
         (None, Some(command)) => read_command(command)?,
         _ => {
