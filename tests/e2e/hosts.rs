@@ -7,6 +7,7 @@ pub mod agent_program;
 mod beat;
 mod blind_checks;
 mod examples;
+mod fencing;
 mod guard;
 mod hearing;
 mod job_scripts;

@@ -12,7 +12,7 @@ mod service;
 pub mod trial;
 mod votes;
 
-use std::{net::SocketAddr, path::PathBuf, time::Duration};
+use std::{collections::HashSet, net::SocketAddr, path::PathBuf, time::Duration};
 
 use anyhow::Context;
 use heartprobe_http::{access::CurrentAccess, server};
@@ -219,8 +219,10 @@ impl Agent {
                 .any(|service| service.name == name && service.is_alive(now));
             is_alive || beat.reports_failure() || beat.announces_restart()
         };
+        let overdue = self.monitors.iter().flat_map(MonitorLink::overdue);
+        let overdue: HashSet<String> = overdue.map(Into::into).collect();
         for monitor in &mut self.monitors {
-            monitor.repeat(&self.socket, still_holds);
+            monitor.repeat(&self.socket, &overdue, still_holds);
         }
     }
 

@@ -6,7 +6,7 @@
 //! lives 12000             its check passes, and most monitors have its session open, for at least so many ms
 //! up at the monitors      it sends its own heartbeats, and most monitors see it up right now
 //! fails REASON            its check fails
-//! unconfirmed REASON      most monitors may consider it dead, or nothing is known yet
+//! unconfirmed REASON      most monitors may consider it dead, or its check has no result
 //! ```
 
 use std::{
@@ -28,6 +28,13 @@ use tokio::{
 
 /// Where the agent answers; its unit creates the directory.
 pub const SOCKET: &str = "/run/heartprobe-agent/agent.sock";
+
+/// How often `guard --kill` asks while its job runs.
+pub const GUARD_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The time that `guard` gets to ask again and end its job, before the monitors can call the service
+/// dead. So the agent reports no failure for this long after an answer that lets a job run.
+pub const GUARD_LEAD: Duration = Duration::from_secs(1);
 
 /// How long a question and its answer may take.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -54,7 +61,7 @@ pub enum Liveness {
     UpAtMonitors,
     /// Its check fails, for this reason.
     Fails(String),
-    /// Most monitors may consider it dead, or nothing is known yet.
+    /// Most monitors may consider it dead, or its check has no result.
     Unconfirmed(String),
 }
 

@@ -10,7 +10,11 @@ use heartprobe_time::BootTime;
 use tokio::time::Instant;
 
 use super::{
-    Agent, inquiry::Inquiry, monitor::MonitorLink, service::ServiceWatch, votes::majority,
+    Agent,
+    inquiry::Inquiry,
+    monitor::MonitorLink,
+    service::ServiceWatch,
+    votes::{NoMajority, majority},
 };
 use crate::liveness::{Liveness, LivenessQuestion, LivenessSocket};
 
@@ -50,7 +54,7 @@ impl Agent {
             service: name.clone(),
             keys: self.socket.keys,
             monitors: monitors
-                .map(|own| (own.name().to_owned(), own.address()))
+                .map(|monitor| (monitor.name().to_owned(), monitor.address()))
                 .collect(),
         };
         tokio::spawn(question.answer_with(inquiry.run()));
@@ -59,9 +63,11 @@ impl Agent {
     /// Returns whether all of these services live.
     fn liveness(&self, asked: &[&ServiceWatch]) -> Liveness {
         let now = clock::boot_time();
+        // A failure ends a job at once, so no other service's doubt may hide it.
         let failure = asked
             .iter()
-            .find_map(|service| service.failure(Instant::now()));
+            .filter_map(|service| service.failure(Instant::now()))
+            .min_by_key(|failure| !matches!(failure, Liveness::Fails(_)));
         let until = asked.iter().map(|service| self.session(service, now));
         match (failure, until.collect::<Result<Vec<BootTime>, _>>()) {
             (Some(failure), _) => failure,
@@ -76,12 +82,17 @@ impl Agent {
     /// Returns until when a majority of monitors has the service's session open, or why that is not certain.
     fn session(&self, service: &ServiceWatch, now: BootTime) -> Result<BootTime, String> {
         let name = &service.name;
-        let votes = self.monitors.iter().map(|monitor| monitor.vote(name));
-        majority(votes, now).map_err(|(open, all)| {
+        let votes = self.monitors.iter().filter_map(|link| link.vote(name));
+        let all = self.monitors.len();
+        majority(&votes.collect::<Vec<_>>(), all, now).map_err(|missing| {
             if !self.monitors.iter().any(MonitorLink::is_asked) {
                 return "monitors are not asked for acks: remove ack: off from the agent's configuration".into();
             }
-            format!("{open} of {all} monitors have acknowledged a beat of {name} within its session timeout")
+            let who = match missing {
+                NoMajority::TooFew(open) => format!("{open} of {all} monitors have"),
+                NoMajority::NoObserver => "no monitor that observes this host has".into(),
+            };
+            format!("{who} acknowledged a beat of {name} within its session timeout")
         })
     }
 }

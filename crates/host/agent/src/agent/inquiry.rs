@@ -4,7 +4,6 @@
 use std::{net::SocketAddr, time::Duration};
 
 use heartprobe_os::{clock, random};
-use heartprobe_time::BootTime;
 use heartprobe_verdicts::{beat_sequence::BeatAnswer, state_query, verdict::State};
 use probe_common::{
     siphash::{Key, identity},
@@ -12,7 +11,6 @@ use probe_common::{
 };
 use tokio::time::{Instant, timeout_at};
 
-use super::votes::{SessionVote, majority};
 use crate::{beats::socket::BeatSocket, liveness::Liveness};
 
 /// All attempts must end within the second that `guard` waits for the agent.
@@ -60,13 +58,22 @@ impl Reply {
     }
 }
 
-/// Applies the majority rule of acks. Fails with the numbers of `up` votes and of voters.
-fn count(replies: &[Reply]) -> Result<(), (usize, usize)> {
-    let votes = replies.iter().map(|&reply| SessionVote {
-        until: BootTime(matches!(reply, Reply::State(State::Up) | Reply::Elsewhere).into()),
-        abstains: reply == Reply::Elsewhere,
+/// Returns whether most of all monitors see the service up or abstain, and most of those that judge
+/// it see it up. As with [acks](super::votes), a silent monitor is not known to judge it.
+fn is_confirmed(replies: &[Reply]) -> bool {
+    let count = |wanted| replies.iter().filter(|&&reply| reply == wanted).count();
+    let (up, abstaining) = (count(Reply::State(State::Up)), count(Reply::Elsewhere));
+    let judging = replies.len() - abstaining - count(Reply::Missing);
+    up + abstaining > replies.len() / 2 && up > judging / 2
+}
+
+/// Returns whether the service is confirmed even if all monitors that are still silent object.
+fn is_settled(replies: &[Reply]) -> bool {
+    let worst = replies.iter().map(|&reply| match reply {
+        Reply::Missing => Reply::Refused,
+        reply => reply,
     });
-    majority(votes, BootTime(0)).map(drop)
+    is_confirmed(&worst.collect::<Vec<_>>())
 }
 
 impl Inquiry {
@@ -76,9 +83,12 @@ impl Inquiry {
             Ok(epoch) => self.collect(epoch).await,
             Err(error) => return Liveness::Unconfirmed(format!("drawing an epoch: {error}")),
         };
-        let Err((up, voters)) = count(&replies) else {
+        if is_confirmed(&replies) {
             return Liveness::UpAtMonitors;
-        };
+        }
+        let count = |wanted| replies.iter().filter(|&&reply| reply == wanted).count();
+        let up = count(Reply::State(State::Up));
+        let voters = replies.len() - count(Reply::Elsewhere);
         let objections = replies.iter().zip(&self.monitors);
         let objections = objections.filter_map(|(reply, (name, _))| reply.objection(name));
         let name = &self.service;
@@ -95,7 +105,7 @@ impl Inquiry {
     async fn collect(&self, epoch: u32) -> Vec<Reply> {
         let names = [identity(&self.host), identity(&self.service)];
         let query = state_query::query(names, epoch, clock::monotonic().0);
-        let echo = |own: &Message| (own.received, own.sent, own.epoch, own.seq, own.time);
+        let echo = |beat: &Message| (beat.received, beat.sent, beat.epoch, beat.seq, beat.time);
         let socket = BeatSocket::open(self.keys).await;
         let mut replies = vec![Reply::Missing; self.monitors.len()];
         for _ in 0..ATTEMPTS {
@@ -113,9 +123,12 @@ impl Inquiry {
                         *reply = Reply::of(&message).unwrap_or(*reply);
                     }
                 }
-                if count(&replies).is_ok() || !replies.contains(&Reply::Missing) {
+                if is_settled(&replies) || !replies.contains(&Reply::Missing) {
                     return replies;
                 }
+            }
+            if is_confirmed(&replies) {
+                break;
             }
         }
         replies
@@ -170,7 +183,12 @@ mod tests {
 
     #[tokio::test]
     async fn most_observers_must_see_the_service_up() {
-        for answers in [&[UP][..], &[UP, DEAD, UP], &[ELSEWHERE, ELSEWHERE, UP]] {
+        for answers in [
+            &[UP][..],
+            &[UP, DEAD, UP],
+            &[ELSEWHERE, ELSEWHERE, UP],
+            &[ELSEWHERE, RECORDED, UP],
+        ] {
             assert_eq!(ask(answers).await, Liveness::UpAtMonitors);
         }
         for (answers, reason) in [
@@ -178,6 +196,7 @@ mod tests {
                 &[UP, DEAD][..],
                 "1 of 2 monitors see app up; mon-1 says dead",
             ),
+            (&[UP, RECORDED, RECORDED], "mon-2 does not answer"),
             (&[OLDER], "needs an upgrade"),
             (&[ELSEWHERE], "no monitor confirms it"),
             (&[RECORDED], "mon-0 does not answer"),

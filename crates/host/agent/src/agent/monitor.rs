@@ -5,7 +5,11 @@
 //! a second. After three intervals without an ack, the agent tries the name's other addresses, each
 //! for ten seconds.
 
-use std::{collections::HashMap, net::SocketAddr, time::Duration};
+use std::{
+    collections::{HashMap, HashSet},
+    net::SocketAddr,
+    time::Duration,
+};
 
 use heartprobe_time::BootTime;
 use heartprobe_verdicts::{
@@ -40,8 +44,18 @@ pub struct MonitorLink {
     unreachable: bool,
     /// By name of the service.
     services: HashMap<String, ServiceAnswers>,
-    /// The last beat of each service that has no answer yet, and how often it is still repeated.
-    unanswered: HashMap<String, (Message, u8)>,
+    /// The last beat of each service, while it may have to be repeated.
+    unanswered: HashMap<String, OpenBeat>,
+}
+
+/// A beat that the monitor has not recorded yet.
+#[derive(Debug)]
+struct OpenBeat {
+    beat: Message,
+    /// How often it is still repeated.
+    left: u8,
+    /// Whether the monitor has answered that it leaves the service to others.
+    has_abstained: bool,
 }
 
 /// What a monitor has answered about a service.
@@ -51,8 +65,8 @@ struct ServiceAnswers {
     interval: Option<Duration>,
     /// How many beats it has refused since its last ack.
     refusals: u32,
-    /// What its acks say about the session.
-    vote: SessionVote,
+    /// Its newest ack.
+    vote: Option<SessionVote>,
 }
 
 impl MonitorLink {
@@ -139,7 +153,12 @@ impl MonitorLink {
     /// Notes a beat that is to be repeated until it is answered. A monitor that has stopped answering gets each beat once.
     pub fn expect_answer(&mut self, service: &str, beat: Message) {
         if self.acks && !self.silent {
-            self.unanswered.insert(service.to_owned(), (beat, REPEATS));
+            let open = OpenBeat {
+                beat,
+                left: REPEATS,
+                has_abstained: false,
+            };
+            self.unanswered.insert(service.to_owned(), open);
         }
     }
 
@@ -148,17 +167,34 @@ impl MonitorLink {
         !self.unanswered.is_empty()
     }
 
-    /// Repeats the unanswered beats for which `still_holds` is true. They keep their numbers, so no monitor counts one as lost or
-    /// twice.
-    pub fn repeat(&mut self, socket: &BeatSocket, still_holds: impl Fn(&str, &Message) -> bool) {
+    /// Returns the services that this monitor observes, and whose last beat it has not answered.
+    pub fn overdue(&self) -> impl Iterator<Item = &str> {
+        let services = self.unanswered.keys().map(String::as_str);
+        services.filter(|service| self.session_timeout(service).is_some())
+    }
+
+    /// Repeats the unanswered beats for which `still_holds` is true. They keep their numbers, so no
+    /// monitor counts one as lost or twice.
+    ///
+    /// A beat that is `overdue` at an observer is also repeated after an abstention. This monitor
+    /// may be taking over, and `guard` must learn of that before the observer's last ack expires.
+    pub fn repeat(
+        &mut self,
+        socket: &BeatSocket,
+        overdue: &HashSet<String>,
+        still_holds: impl Fn(&str, &Message) -> bool,
+    ) {
         let address = self.address();
-        self.unanswered.retain(|service, (beat, left)| {
-            if *left == REPEATS {
+        self.unanswered.retain(|service, open| {
+            if open.has_abstained && !overdue.contains(service) {
+                return false;
+            }
+            if open.left == REPEATS && !open.has_abstained {
                 self.endpoint.may_have_moved();
             }
-            *left -= 1;
-            let address = address.filter(|_| still_holds(service, beat));
-            address.is_some_and(|address| socket.send(beat, address).is_ok()) && *left > 0
+            open.left -= 1;
+            let address = address.filter(|_| still_holds(service, &open.beat));
+            address.is_some_and(|address| socket.send(&open.beat, address).is_ok()) && open.left > 0
         });
     }
 
@@ -175,10 +211,14 @@ impl MonitorLink {
             .min()
     }
 
-    /// Returns what its acks say about the session of this service.
-    pub fn vote(&self, service: &str) -> SessionVote {
-        let known = self.services.get(service);
-        known.map(|known| known.vote).unwrap_or_default()
+    /// Returns its newest ack for this service.
+    pub fn vote(&self, service: &str) -> Option<SessionVote> {
+        self.services.get(service)?.vote
+    }
+
+    /// Returns its session timeout for this service, if it observes the service.
+    pub fn session_timeout(&self, service: &str) -> Option<Duration> {
+        self.vote(service)?.timeout
     }
 
     /// Takes its answer to a beat of this service, which was sent at `sent`.
@@ -190,19 +230,22 @@ impl MonitorLink {
         now: Instant,
     ) {
         self.last_answer = Some(now);
-        self.unanswered.remove(service);
+        let abstains = matches!(answer, BeatAnswer::Acked(ack) if ack.elsewhere);
+        match self.unanswered.get_mut(service) {
+            Some(open) if abstains => open.has_abstained = true,
+            _ => drop(self.unanswered.remove(service)),
+        }
         let known = self.services.entry(service.to_owned()).or_default();
         let why = match answer {
             BeatAnswer::Acked(ack) => {
-                let until = sent + ack.session.unwrap_or(USUAL_TIMEOUT);
                 *known = ServiceAnswers {
                     interval: ack.interval,
                     refusals: 0,
-                    vote: SessionVote {
+                    vote: Some(SessionVote {
                         // Acks can overtake each other.
-                        until: until.max(known.vote.until),
-                        abstains: ack.elsewhere,
-                    },
+                        sent: known.vote.map_or(sent, |vote| vote.sent.max(sent)),
+                        timeout: (!abstains).then(|| ack.session.unwrap_or(USUAL_TIMEOUT)),
+                    }),
                 };
                 if std::mem::take(&mut self.silent) {
                     tracing::info!(monitor = self.name(), "{} acks beats again", self.name());

@@ -1,72 +1,73 @@
-//! Decides from their acks whether a majority of monitors has a service's session open.
+//! Decides from the monitors' acks until when no monitor can call a service dead.
+//!
+//! A majority of all monitors must answer, because any other majority could take over the service
+//! and end its session. One of those that answer must observe the service, because in a cluster a
+//! service is up while any observer gets its beats.
+//!
+//! A silent monitor counts only against the first majority. The agent cannot know whether that
+//! monitor still observes: if it did count as an observer, the death of a standby leader would
+//! stop every job until the leader returns.
+
+use std::time::Duration;
 
 use heartprobe_time::BootTime;
 
-/// What the acks of one monitor say about a session.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+use crate::liveness::GUARD_LEAD;
+
+/// A monitor's newest ack for a service.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SessionVote {
-    /// Until when the monitor's last ack is valid; zero if it has sent none.
-    pub until: BootTime,
-    /// Whether it leaves the service to other monitors.
-    pub abstains: bool,
+    /// When the acknowledged beat was sent.
+    pub sent: BootTime,
+    /// The monitor's session timeout; `None` if it abstains, and leaves the service to others.
+    pub timeout: Option<Duration>,
 }
 
-/// Returns until when a majority of monitors has the session open.
-///
-/// # Errors
-/// Without a majority at `now`: the number of monitors that have it open, and the number that vote.
+/// Why the monitors may consider a service dead.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NoMajority {
+    /// Only this many monitors have a valid vote.
+    TooFew(usize),
+    /// Some monitors abstain, and no observer has a valid vote.
+    NoObserver,
+}
+
+/// Returns until when the session is certainly open. `votes` are from some of the `monitors`.
 pub fn majority(
-    votes: impl Iterator<Item = SessionVote>,
+    votes: &[SessionVote],
+    monitors: usize,
     now: BootTime,
-) -> Result<BootTime, (usize, usize)> {
-    // An abstention expires with its ack, because that monitor may have taken over the service since.
-    let votes = votes.filter(|vote| !vote.abstains || vote.until <= now);
-    let mut until: Vec<BootTime> = votes
-        .map(|vote| {
-            if vote.abstains {
-                BootTime::default()
-            } else {
-                vote.until
-            }
-        })
+) -> Result<BootTime, NoMajority> {
+    let observers = votes
+        .iter()
+        .filter_map(|vote| Some((vote.sent + trusted(vote.timeout?), vote.timeout?)))
+        .filter(|&(until, _)| until > now);
+    let observed_until = observers.clone().map(|(until, _)| until).max();
+    let shortest = observers.map(|(_, timeout)| timeout).min();
+    let Some((observed_until, shortest)) = observed_until.zip(shortest) else {
+        return Err(if votes.iter().any(|vote| vote.timeout.is_none()) {
+            NoMajority::NoObserver
+        } else {
+            NoMajority::TooFew(0)
+        });
+    };
+    // A monitor that abstains may take over, and then has the same timeout as the observers.
+    let mut ends: Vec<_> = votes
+        .iter()
+        .map(|vote| vote.sent + trusted(vote.timeout.unwrap_or(shortest)))
+        .filter(|&until| until > now)
         .collect();
-    until.sort_unstable_by(|a, b| b.cmp(a));
-    match until.get(until.len() / 2) {
-        Some(&until) if until > now => Ok(until),
-        _ => {
-            let open = until.iter().filter(|&&until| until > now).count();
-            Err((open, until.len()))
-        }
+    ends.sort_unstable_by(|one, other| other.cmp(one));
+    match ends.get(monitors / 2) {
+        Some(&until) => Ok(until.min(observed_until)),
+        None => Err(NoMajority::TooFew(ends.len())),
     }
+}
+
+/// Returns how long a vote is valid. The rest of the session is for `guard` to end its job.
+fn trusted(timeout: Duration) -> Duration {
+    timeout.saturating_sub(GUARD_LEAD.min(timeout / 10))
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn majority_of_judging_monitors_is_required() {
-        let of = |votes: &[(u64, bool)]| {
-            let votes = votes.iter().map(|&(until, abstains)| SessionVote {
-                until: BootTime(until),
-                abstains,
-            });
-            majority(votes, BootTime(10))
-        };
-        assert_eq!(of(&[]), Err((0, 0)));
-        assert_eq!(of(&[(11, false)]), Ok(BootTime(11)));
-        assert_eq!(of(&[(10, false)]), Err((0, 1)), "it has just ended");
-        assert_eq!(of(&[(20, false), (0, false)]), Err((1, 2)), "half of them");
-        let three = [(15, false), (30, false), (0, false)];
-        assert_eq!(of(&three), Ok(BootTime(15)), "as long as the second one");
-        let shared = [(15, false), (30, false), (0, false), (20, true), (20, true)];
-        assert_eq!(
-            of(&shared),
-            Ok(BootTime(15)),
-            "the others have left it to these"
-        );
-        let cut_off = [(15, false), (9, false), (0, false), (9, true), (20, true)];
-        assert_eq!(of(&cut_off), Err((1, 4)));
-        assert_eq!(of(&[(20, true)]), Err((0, 0)), "somebody has to judge it");
-    }
-}
+mod tests;

@@ -6,17 +6,24 @@ use std::{
 };
 
 use heartprobe_os::{clock, log, program::runtime};
+use heartprobe_time::BootTime;
 use heartprobe_values::duration::parse as parse_duration;
-use tokio::{process::Command, time::sleep};
+use tokio::{
+    process::Command,
+    time::{sleep, timeout},
+};
 
 use super::wrapper::{Wrapped, not_started};
-use crate::liveness::{Liveness, SOCKET, ask};
+use crate::liveness::{GUARD_INTERVAL, Liveness, SOCKET, ask};
 
 /// `EX_TEMPFAIL` of sysexits.h(3): not now, perhaps later.
 const NOT_NOW: u8 = 75;
 
 /// How often to ask while a job runs, at least and at most.
-const ASK_AGAIN: [Duration; 2] = [Duration::from_millis(10), Duration::from_secs(1)];
+const ASK_AGAIN: [Duration; 2] = [Duration::from_millis(10), GUARD_INTERVAL];
+
+/// How long the agent gets for an answer when its last one is about to expire.
+const LAST_CHANCE: Duration = Duration::from_millis(50);
 
 /// Run a job only while a local service is healthy
 ///
@@ -60,6 +67,7 @@ impl GuardArgs {
     /// Runs the command.
     pub fn run(self) -> anyhow::Result<ExitCode> {
         let runtime = runtime()?;
+        let asked = clock::boot_time();
         let lives_for = match runtime.block_on(ask(&self.socket, &self.service)) {
             Liveness::Lives(time) => time,
             Liveness::UpAtMonitors if self.kill => return Ok(not_run(&self.cannot_kill())),
@@ -71,7 +79,7 @@ impl GuardArgs {
         };
         if self.kill {
             let mut job = Command::new(program);
-            return runtime.block_on(self.watch(job.args(arguments), lives_for));
+            return runtime.block_on(self.watch(job.args(arguments), asked + lives_for));
         }
         drop(runtime);
         let mut job = std::process::Command::new(program);
@@ -88,15 +96,15 @@ impl GuardArgs {
         )
     }
 
-    /// Runs the job until it exits or the service dies. The service is known to be alive for `lives_for`.
-    async fn watch(&self, job: &mut Command, lives_for: Duration) -> anyhow::Result<ExitCode> {
+    /// Runs the job until it exits or the service dies. The service is known to be alive `until` then.
+    async fn watch(&self, job: &mut Command, until: BootTime) -> anyhow::Result<ExitCode> {
         let mut job = match Wrapped::spawn_group(job)? {
             Ok(job) => job,
             Err(code) => return Ok(code.into()),
         };
         let why = tokio::select! {
             code = job.end() => return Ok(code?.into()),
-            why = self.until_dead(lives_for) => why,
+            why = self.until_dead(until) => why,
         };
         log::fatal(&format!("heartprobe: ending the job: {why}"));
         job.stop(self.grace).await;
@@ -105,17 +113,19 @@ impl GuardArgs {
 
     /// Waits until the service dies, and returns the reason. While the agent restarts, its last answer stays valid for the time that
     /// it promised.
-    async fn until_dead(&self, mut lives_for: Duration) -> String {
-        let mut asked = clock::boot_time();
+    async fn until_dead(&self, mut until: BootTime) -> String {
         loop {
-            let left = lives_for.saturating_sub(clock::boot_time().since(asked));
-            sleep(ask_after(left)).await;
-            let now = clock::boot_time();
-            match ask(&self.socket, &self.service).await {
-                Liveness::Lives(time) => (asked, lives_for) = (now, time),
-                Liveness::UpAtMonitors => return self.cannot_kill(),
-                Liveness::Unconfirmed(_) if clock::boot_time().since(asked) < lives_for => {}
-                Liveness::Fails(why) | Liveness::Unconfirmed(why) => return why,
+            sleep(ask_after(until.since(clock::boot_time()))).await;
+            let asked = clock::boot_time();
+            // An agent that hangs must not keep the job running beyond its last promise.
+            let patience = until.since(asked).max(LAST_CHANCE);
+            let answer = timeout(patience, ask(&self.socket, &self.service)).await;
+            match answer {
+                Ok(Liveness::Lives(time)) => until = asked + time,
+                Ok(Liveness::UpAtMonitors) => return self.cannot_kill(),
+                Ok(Liveness::Unconfirmed(_)) if clock::boot_time() < until => {}
+                Ok(Liveness::Fails(why) | Liveness::Unconfirmed(why)) => return why,
+                Err(_) => return "the agent does not answer, and the session is ending".into(),
             }
         }
     }
