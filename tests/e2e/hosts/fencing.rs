@@ -4,7 +4,7 @@
 use std::{path::Path, time::Duration};
 
 use heartprobe_tests::{
-    agent::{Agent, HOST, RUN, monitor_with},
+    agent::{Agent, HOST, RUN, Work, monitor_with},
     cluster::{Cluster, configure, until_heard, until_live},
     daemon::{Daemon, folder, heartprobe},
     net::Net,
@@ -43,6 +43,17 @@ fn ends_before_death(job: &Process, monitor: &Daemon<'_>, service: &str, fault: 
     assert!(eventually(RUN, || deaths() > before), "{}", monitor.log());
     let said = job.stderr();
     assert!(said.contains("ending the job"), "{said}");
+}
+
+#[test]
+fn job_ends_before_a_failure_is_reported() {
+    require_root!();
+    let (net, files) = (Net::new(), folder());
+    let work = Work::start(&net, files.path());
+    let monitor = monitor_with(&net, "agent, work", "1m");
+    let agent = Agent::start(&net, &format!("report: at-once\n{}", work.check()));
+    let job = start_job(&agent.socket());
+    ends_before_death(&job, &monitor, "work", || drop(work));
 }
 
 #[test]

@@ -7,13 +7,13 @@ use std::{
 };
 
 use heartprobe_tests::{
-    agent::{Agent, HOST, MONITOR, RUN, SESSION, Work, monitor, until_up},
+    agent::{Agent, HOST, MONITOR, RUN, SESSION, Work, monitor, monitor_with, until_up},
     behaviour::{answer, silent},
     config::{SLACK, after, fleet},
     daemon::{Daemon, State, folder, heartprobe},
     net::Net,
     peer::Host,
-    process::Process,
+    process::{Process, eventually},
     require_root,
     service::Service,
 };
@@ -65,6 +65,87 @@ fn failed_service_is_restarted_within_its_limit() {
     agent.until_logged("work was restarted 1 times within an hour");
     daemon.until_state(HOST, State::Zombie);
     assert_eq!(restarts(files.path()), 1);
+}
+
+#[test]
+fn slow_restart_is_neither_killed_nor_repeated() {
+    require_root!();
+    let (net, files) = (Net::new(), folder());
+    let at = files.path().display();
+    // The restart lasts until the test lets it end. Both services check the same program.
+    let restart = format!(
+        "[sh, -c, 'cd {at}; echo >>restarts; until [ -e ready ]; do sleep 0.1; done; touch works']"
+    );
+    let service = |name| {
+        format!(
+            "{{name: {name}, check: {{file: {{path: {at}/works, fresh: 1h}}}}, interval: 100ms, \
+             on_failure: {{command: {restart}, failures: 1, wait: 2s}}}}"
+        )
+    };
+    let config = format!("services: [{}, {}]", service("a"), service("b"));
+    let agent = Agent::start(&net, &config);
+    assert!(eventually(RUN, || restarts(files.path()) > 0));
+    agent.process.signal(Signal::HUP);
+    agent.until_logged("configuration reloaded");
+    let is_repeated = eventually(Duration::from_secs(3), || restarts(files.path()) > 1);
+    fs::write(files.path().join("ready"), "").unwrap();
+    for line in ["was restarted", "a works", "b works"] {
+        agent.until_logged(line);
+    }
+    let log = agent.process.stderr();
+    assert!(!is_repeated && restarts(files.path()) == 1, "{log}");
+}
+
+#[test]
+fn single_failed_check_ends_no_session_and_repeats_hasten_no_restart() {
+    require_root!();
+    let (net, files) = (Net::new(), folder());
+    let at = files.path().display();
+    // `work` fails only its second check, and `broken` fails all.
+    let config = format!(
+        "services:
+  - name: work
+    check: {{command: [sh, -c, 'echo >>{at}/work; test $(wc -l <{at}/work) != 2']}}
+    interval: 4s
+  - name: broken
+    check: {{command: [sh, -c, 'echo >>{at}/broken; false']}}
+    interval: 4s
+    on_failure: {{command: [cp, {at}/broken, {at}/restarts], failures: 2}}"
+    );
+    let daemon = monitor_with(&net, "agent, work", "3s");
+    let agent = Agent::start(&net, &config);
+    until_up(&daemon, &["agent", "work"], &agent);
+    let before = deaths(&daemon);
+    let works_again = || agent.process.stderr().matches("work works").count() == 2;
+    assert!(eventually(RUN, works_again), "{}", agent.process.stderr());
+    until_up(&daemon, &["agent", "work"], &agent);
+    assert_eq!(deaths(&daemon), before, "{}", daemon.log());
+    agent.until_logged("broken was restarted");
+    assert_eq!(restarts(files.path()), 4, "two checks and two repeats");
+}
+
+#[test]
+fn service_that_returns_after_its_agent_is_not_reported_dead() {
+    require_root!();
+    let (net, files) = (Net::new(), folder());
+    let work = Work::start(&net, files.path());
+    let daemon = monitor(&net, "agent, work");
+    let config = format!("report: at-once\n{}", work.check());
+    let mut agent = Agent::start(&net, &config);
+    until_up(&daemon, &["agent", "work"], &agent);
+    let before = deaths(&daemon);
+    agent.process.signal(Signal::TERM);
+    agent.process.exit(RUN);
+    drop(work);
+
+    let agent = agent.restart(&net, &config);
+    agent.until_logged("work does not work");
+    daemon.until_state(HOST, State::Up);
+    let scrape = daemon.holds(HOST, State::Up, 8);
+    assert_eq!(scrape.service_state(HOST, "work"), Some(State::Critical));
+    let _work = Work::start(&net, files.path());
+    until_up(&daemon, &["agent", "work"], &agent);
+    assert_eq!(deaths(&daemon), before, "{}", daemon.log());
 }
 
 #[test]

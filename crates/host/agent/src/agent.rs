@@ -8,6 +8,7 @@ mod metrics;
 mod monitor;
 mod reflect;
 pub mod restart;
+mod schedule;
 mod service;
 pub mod trial;
 mod votes;
@@ -18,7 +19,10 @@ use anyhow::Context;
 use heartprobe_http::{access::CurrentAccess, server};
 use heartprobe_os::{clock, random, systemd, systemd::notify};
 use heartprobe_values::duration::show as show_duration;
-use heartprobe_verdicts::beat_sequence::{BeatAnswer, BeatSequence, HostHealth, repeat_after};
+use heartprobe_verdicts::{
+    beat_sequence::{BeatAnswer, BeatSequence, HostHealth, repeat_after},
+    session::USUAL_TIMEOUT,
+};
 use probe_common::wire::Message;
 use sd_notify::NotifyState;
 use tokio::{
@@ -32,11 +36,12 @@ use tokio::{
 use self::{
     metrics::Metrics,
     monitor::MonitorLink,
+    restart::RunningRestarts,
+    schedule::CheckReport,
     service::{REPORTS, ServiceWatch},
 };
 use crate::{
     beats::socket::{BeatSocket, beats_every},
-    checks::Failure,
     config::{self, OWN},
     liveness::{LivenessSocket, next_question},
     reflector::{HostReflector, ReflectorConfig},
@@ -72,6 +77,10 @@ pub struct Agent {
     beat: Interval,
     /// The time between two beats, unless a monitor expects a shorter one.
     beat_interval: Duration,
+    /// The session timeout of a service until a monitor names one.
+    session_timeout: Duration,
+    /// When the agent started.
+    started: Instant,
     /// When beats without an ack are sent again.
     repeat: Instant,
     /// How long a restart of the agent or its host may take; zero: it is not announced.
@@ -82,14 +91,10 @@ pub struct Agent {
     /// The agent's own beats come first.
     services: Vec<ServiceWatch>,
     checks: JoinSet<()>,
-    /// Services that are being restarted.
-    restarts: JoinSet<()>,
-    reports: mpsc::Receiver<AgentReport>,
+    restarts: RunningRestarts,
+    reports: mpsc::Receiver<CheckReport>,
     metrics: Metrics,
 }
-
-/// The result of a check, with the index of its service.
-type AgentReport = (usize, Result<(), Failure>);
 
 impl Agent {
     /// Opens the sockets, and starts the checks. `file` is the configuration for reloads. At the interfaces `xdp` the kernel
@@ -117,13 +122,15 @@ impl Agent {
             host_health,
             beat: beats_every(config.beat_interval),
             beat_interval: config.beat_interval,
+            session_timeout: USUAL_TIMEOUT,
+            started: Instant::now(),
             repeat: Instant::now(),
             restart_time: config.restart_time,
             begins: Some(Instant::now() + FIRST_LOOKUP_TIMEOUT),
             monitors: Vec::new(),
             services: Vec::new(),
             checks: JoinSet::new(),
-            restarts: JoinSet::new(),
+            restarts: RunningRestarts::default(),
             reports,
             metrics: Metrics::new(),
         };
@@ -153,6 +160,11 @@ impl Agent {
         turn.set_missed_tick_behavior(MissedTickBehavior::Delay);
         notify(&[NotifyState::Ready]);
         loop {
+            let held = self
+                .services
+                .iter()
+                .filter_map(ServiceWatch::report_due)
+                .min();
             tokio::select! {
                 _ = stop.recv() => break,
                 _ = hangup.recv() => self.reload(),
@@ -168,7 +180,13 @@ impl Agent {
                 }
                 _ = self.beat.tick(), if self.begins.is_none() => self.beat_all(),
                 () = sleep_until(self.repeat), if self.monitors.iter().any(MonitorLink::has_unanswered) => self.repeat_beats(),
-                Some((service, outcome)) = self.reports.recv() => self.record_check(service, outcome),
+                Some(report) = self.reports.recv() => self.record_check(report),
+                () = sleep_until(held.unwrap_or(self.started)), if held.is_some() => self.report_failures(),
+                Some(ended) = self.restarts.next_end() => {
+                    for service in self.services.iter_mut().filter(|service| ended.covers(service)) {
+                        service.end_restart(Instant::now());
+                    }
+                }
                 (message, from) = self.socket.receive() => self.receive_answer(&message, from),
                 question = next_question(self.liveness_socket.as_mut()) => self.answer(question),
             }
@@ -268,22 +286,41 @@ impl Agent {
     }
 
     /// Takes the result of a check. A service that works again, or that reports its failure, sends a beat at once.
-    fn record_check(&mut self, index: usize, outcome: Result<(), Failure>) {
-        let Some(service) = self.services.get_mut(index) else {
+    fn record_check(&mut self, report: CheckReport) {
+        let Some(service) = self.services.get_mut(report.service) else {
             return;
         };
         let now = Instant::now();
         let memory = status::available_memory(self.host_health.health);
-        let restart = service.due_restart(&outcome, memory, now);
-        let name = restart.is_some().then(|| service.name.clone());
-        if service.record_check(outcome, memory, now, &self.metrics) {
-            self.beat(|i| i == index);
+        let is_beat_due = service.record_check(report.outcome, memory, now, &self.metrics);
+        if !report.is_repeat
+            && !self.restarts.cover(service)
+            && let Some(restart) = service.due_restart(memory, now)
+        {
+            let counters = self.metrics.restarts(&service.name);
+            self.restarts.start(&service.name, restart, counters);
         }
-        if let Some((name, restart)) = name.zip(restart) {
-            while self.restarts.try_join_next().is_some() {}
-            let counters = self.metrics.restarts(&name);
-            self.restarts.spawn(restart::run(name, restart, counters));
+        if is_beat_due {
+            self.beat(|index| index == report.service);
         }
+    }
+
+    /// Reports the failures that were held back until now.
+    fn report_failures(&mut self) {
+        let now = Instant::now();
+        for due in 0..self.services.len() {
+            if self.services[due].release_report(now) {
+                self.beat(|index| index == due);
+            }
+        }
+    }
+
+    /// Tells the checks of a service how long its session outlasts a failure at least.
+    fn update_slack(&self, service: &ServiceWatch) {
+        let monitors = self.monitors.iter();
+        let timeouts = monitors.filter_map(|monitor| monitor.session_timeout(&service.name));
+        let timeout = timeouts.min().unwrap_or(self.session_timeout);
+        service.set_slack(timeout.saturating_sub(self.beat.period()));
     }
 
     fn receive_answer(&mut self, message: &Message, from: SocketAddr) {
@@ -295,24 +332,25 @@ impl Agent {
         if monitors.peek().is_none() {
             return;
         }
-        let found = self.services.iter_mut().find_map(|service| {
-            let now = clock::monotonic();
-            let age = service.sequence.age(message, now);
-            let answer = service.sequence.answer(message, now)?;
-            Some((&service.name, answer, age))
+        // In this order, a delay between the two readings makes the beat look older.
+        let (arrived, monotonic) = (clock::boot_time(), clock::monotonic());
+        let mut services = self.services.iter_mut().enumerate();
+        let found = services.find_map(|(index, service)| {
+            let age = service.sequence.age(message, monotonic);
+            Some((index, service.sequence.answer(message, monotonic)?, age))
         });
-        let Some((service, answer, age)) = found else {
+        let Some((index, answer, age)) = found else {
             return;
         };
-        let sent = clock::boot_time() - age;
-        let now = Instant::now();
+        let (service, now) = (&self.services[index].name, Instant::now());
         for monitor in monitors {
-            monitor.record_answer(service, answer, sent, now);
+            monitor.record_answer(service, answer, arrived - age, now);
             if let BeatAnswer::Acked(_) = answer {
                 self.metrics.acked(service, monitor.name());
             }
         }
         self.adjust_interval();
+        self.update_slack(&self.services[index]);
     }
 
     /// Sends beats as often as the strictest monitor expects, and at least as often as configured.
@@ -381,7 +419,8 @@ impl Agent {
                 // Created at the start, so that the first restart is an increase.
                 self.metrics.restarts(&service.name);
             }
-            service.watch(wanted, index + 1, results.clone(), &mut checks);
+            let slack = service.configure(&wanted, self.started + config.restart_time);
+            checks.spawn(schedule::run(wanted, index + 1, slack, results.clone()));
         }
         (self.checks, self.reports) = (checks, reports);
 
@@ -402,7 +441,12 @@ impl Agent {
         }
         self.beat_interval = config.beat_interval;
         self.restart_time = config.restart_time;
+        let asked = Some(config.session).filter(|asked| !asked.is_zero());
+        self.session_timeout = asked.unwrap_or(USUAL_TIMEOUT);
         self.adjust_interval();
+        for service in &self.services {
+            self.update_slack(service);
+        }
         self.metrics.keep(
             |service| self.services.iter().any(|known| known.name == service),
             |monitor| self.monitors.iter().any(|known| known.name() == monitor),
@@ -424,7 +468,7 @@ impl Agent {
         let known = self.services.iter().find(|known| known.name == name);
         Ok(match known {
             Some(known) => known.with_sequence(sequence.after(&known.sequence)),
-            None => ServiceWatch::new(name, sequence),
+            None => ServiceWatch::new(name, sequence, Instant::now()),
         })
     }
 }

@@ -39,14 +39,19 @@ impl Agent {
     }
 
     /// Answers a local program. A service that the agent lacks may send its own heartbeats.
-    pub(super) fn answer(&self, question: LivenessQuestion) {
+    pub(super) fn answer(&mut self, question: LivenessQuestion) {
         let name = &question.service;
+        let is_asked = |service: &ServiceWatch| name.is_empty() || service.name == *name;
         let services = self.services.iter();
-        let asked: Vec<_> = services
-            .filter(|service| name.is_empty() || service.name == *name)
-            .collect();
+        let asked: Vec<_> = services.filter(|service| is_asked(service)).collect();
         if !asked.is_empty() {
-            return question.answer(self.liveness(&asked));
+            let liveness = self.liveness(&asked);
+            if !matches!(liveness, Liveness::Fails(_)) {
+                for service in self.services.iter_mut().filter(|service| is_asked(service)) {
+                    service.note_guard(Instant::now());
+                }
+            }
+            return question.answer(liveness);
         }
         let monitors = self.monitors.iter();
         let inquiry = Inquiry {
@@ -83,6 +88,7 @@ impl Agent {
     fn session(&self, service: &ServiceWatch, now: BootTime) -> Result<BootTime, String> {
         let name = &service.name;
         let votes = self.monitors.iter().filter_map(|link| link.vote(name));
+        let votes = votes.filter(|vote| vote.sent > service.reported_dead);
         let all = self.monitors.len();
         majority(&votes.collect::<Vec<_>>(), all, now).map_err(|missing| {
             if !self.monitors.iter().any(MonitorLink::is_asked) {

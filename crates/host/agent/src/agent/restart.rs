@@ -1,11 +1,12 @@
 //! Restarts failing services. The logic that decides when takes the time as an argument.
 
+mod running;
+
 use std::{collections::VecDeque, time::Duration};
 
-use heartprobe_values::duration::show as show_duration;
-use prometheus::IntCounter;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
+pub(super) use self::running::RunningRestarts;
 use crate::checks::CommandCheck;
 
 /// The time in which restarts are counted.
@@ -13,10 +14,6 @@ const HOUR: Duration = Duration::from_hours(1);
 
 /// How often the time between two restarts doubles at most.
 const DOUBLINGS: u32 = 6;
-
-/// What the log adds when `systemctl` fails. Its exit status does not tell whether it was not allowed.
-const SYSTEMD_ADVICE: &str =
-    "; if systemd does not allow it, add a rule for polkit: /usr/share/heartprobe/polkit.rules";
 
 /// How a service is restarted.
 #[derive(Clone, Debug)]
@@ -32,7 +29,8 @@ pub struct RestartConfig {
 pub struct RestartLimits {
     /// How many checks in a row have to fail.
     pub failures: u32,
-    /// How long a restarted service gets to recover. The time doubles with each consecutive restart that does not help.
+    /// How long a service gets to recover after the end of a restart. The time doubles with each
+    /// consecutive restart that does not help.
     pub wait: Duration,
     /// How many restarts there are in an hour at most.
     pub per_hour: u32,
@@ -67,6 +65,8 @@ pub struct RestartHistory {
     failed: u32,
     /// How many restarts in a row have not helped.
     in_vain: u32,
+    /// When the last restart ended, unless a check has passed since.
+    ended: Option<Instant>,
     /// When it was restarted within the last hour.
     restarts: VecDeque<Instant>,
     /// The obstacle that was logged last, until there is another restart.
@@ -76,7 +76,12 @@ pub struct RestartHistory {
 impl RestartHistory {
     /// Notes that a check has passed.
     pub fn pass(&mut self) {
-        (self.failed, self.in_vain) = (0, 0);
+        (self.failed, self.in_vain, self.ended) = (0, 0, None);
+    }
+
+    /// Notes that a restart has ended, with or without success.
+    pub fn end(&mut self, now: Instant) {
+        self.ended = Some(now);
     }
 
     /// Records a failed check at `now`, and returns what to do. `memory` is the host's available memory in percent.
@@ -85,10 +90,8 @@ impl RestartHistory {
         if self.failed < limits.failures {
             return RestartStep::Wait;
         }
-        if self.in_vain > 0
-            && let Some(&last) = self.restarts.back()
-            && now < last + limits.wait * (1 << (self.in_vain - 1).min(DOUBLINGS))
-        {
+        let wait = limits.wait * (1 << self.in_vain.saturating_sub(1).min(DOUBLINGS));
+        if self.ended.is_some_and(|ended| now < ended + wait) {
             return RestartStep::Wait;
         }
         if let Some(obstacle) = self.obstacle(limits, memory, now) {
@@ -134,29 +137,6 @@ impl RestartHistory {
     }
 }
 
-/// Restarts a service, and increments one of `counters`: the first on failure, the second on success. The first lines of the command's
-/// standard error go to the agent's log.
-pub(super) async fn run(name: String, config: RestartConfig, counters: [IntCounter; 2]) {
-    let RestartConfig { command, limits } = config;
-    let argv = command.argv.join(" ");
-    let failures = limits.failures;
-    tracing::warn!(service = %name, "restarting {name} by {argv}: at least {failures} checks in a row have failed");
-    let errors = format!("restart of {name}");
-    let restarted = timeout(limits.wait, command.run_and_log(Some(errors))).await;
-    let restarted = restarted
-        .map(|ended| ended.map_err(|failure| failure.to_string()))
-        .unwrap_or_else(|_| Err(format!("not done within {}", show_duration(limits.wait))));
-    match &restarted {
-        Ok(()) => tracing::info!(service = %name, "{name} was restarted"),
-        Err(why) => {
-            let is_systemd = argv.starts_with("systemctl ");
-            let advice = if is_systemd { SYSTEMD_ADVICE } else { "" };
-            tracing::error!(service = %name, "cannot restart {name}: {argv}: {why}{advice}");
-        }
-    }
-    counters[usize::from(restarted.is_ok())].inc();
-}
-
 #[cfg(test)]
 mod tests {
     use std::ops::Range;
@@ -183,7 +163,10 @@ mod tests {
             for second in seconds.step_by(5) {
                 match history.fail(LIMITS, Some(10), at(second)) {
                     RestartStep::Wait => {}
-                    RestartStep::Restart => times.push(second),
+                    RestartStep::Restart => {
+                        times.push(second);
+                        history.end(at(second));
+                    }
                     RestartStep::Refuse(obstacle) => obstacles.push(obstacle),
                 }
             }
@@ -198,6 +181,27 @@ mod tests {
         let again = restarts(&mut history, 9005..9040);
         assert_eq!(again, [9015], "as at first");
         assert_eq!(obstacles, [RestartObstacle::Exhausted(at(10) + HOUR)]);
+    }
+
+    #[test]
+    fn wait_counts_from_the_end_of_a_restart() {
+        let begin = Instant::now();
+        let at = |seconds| begin + Duration::from_secs(seconds);
+        for passes_meanwhile in [false, true] {
+            let mut history = RestartHistory::default();
+            let next = |history: &mut RestartHistory, from| {
+                let restarts = |&second: &u64| {
+                    history.fail(LIMITS, Some(10), at(second)) == RestartStep::Restart
+                };
+                (from..1000).find(restarts)
+            };
+            assert_eq!(next(&mut history, 0), Some(2));
+            if passes_meanwhile {
+                history.pass();
+            }
+            history.end(at(92));
+            assert_eq!(next(&mut history, 92), Some(122));
+        }
     }
 
     #[test]

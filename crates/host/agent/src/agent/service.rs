@@ -1,23 +1,26 @@
 //! A service: whether it works, and its beats.
 
-use std::time::Duration;
+use std::{
+    mem::{Discriminant, discriminant},
+    time::Duration,
+};
 
 use heartprobe_os::clock;
+use heartprobe_time::BootTime;
 use heartprobe_values::duration::show as show_duration;
 use heartprobe_verdicts::beat_sequence::{BeatSequence, HostHealth};
 use probe_common::wire::Message;
-use tokio::{
-    sync::mpsc,
-    task::JoinSet,
-    time::{Instant, MissedTickBehavior, interval},
-};
+use tokio::{sync::watch, time::Instant};
 
 use super::{
-    AgentReport,
     metrics::Metrics,
     restart::{RestartConfig, RestartHistory, RestartObstacle, RestartStep},
 };
-use crate::{checks::Failure, config, liveness::Liveness};
+use crate::{
+    checks::Failure,
+    config::ServiceConfig,
+    liveness::{GUARD_LEAD, Liveness},
+};
 
 /// How many beats report a failure or a restart, in case some are lost. After that the service sends no beats.
 pub(super) const REPORTS: u8 = 3;
@@ -29,6 +32,12 @@ pub struct ServiceWatch {
     pub name: String,
     /// Its beats.
     pub sequence: BeatSequence,
+    /// When a beat last reported a failure. Acks of the beats up to then prove no open session.
+    pub reported_dead: BootTime,
+    /// When `guard` was last let run a job. A job may also be older than this agent.
+    guarded: Instant,
+    /// How long its session outlasts a failure at least.
+    slack: watch::Sender<Duration>,
     watched: Option<WatchedService>,
 }
 
@@ -38,12 +47,15 @@ struct WatchedService {
     check: String,
     /// How long a passed check counts.
     counts_for: Duration,
-    /// When the check last passed; `None` after a failure.
+    /// When the check last passed; `None` after a fault of the service.
     passed: Option<Instant>,
     /// Why the check last failed; `None` if it passed, or has not ended yet.
-    failure: Option<String>,
-    /// Whether the log says that it works; `None`: nothing was logged yet.
-    logged: Option<bool>,
+    failure: Option<Failure>,
+    /// Until then it may be starting after a reboot; `None` once a check has passed. Any beat would
+    /// end the restart that the previous agent announced.
+    starts_until: Option<Instant>,
+    /// The kind of result that the log shows; `None`: nothing was logged yet.
+    logged: Option<Result<(), Discriminant<Failure>>>,
     /// Whether its beats report a failure.
     reports_at_once: bool,
     /// How many beats still have to report the failure, and what they say; `None`: there is none.
@@ -64,10 +76,13 @@ enum FailureReport {
 
 impl ServiceWatch {
     /// Creates a service without a check.
-    pub fn new(name: &str, sequence: BeatSequence) -> Self {
+    pub fn new(name: &str, sequence: BeatSequence, now: Instant) -> Self {
         Self {
             name: name.to_owned(),
             sequence,
+            reported_dead: BootTime::default(),
+            guarded: now,
+            slack: watch::Sender::default(),
             watched: None,
         }
     }
@@ -80,21 +95,26 @@ impl ServiceWatch {
         }
     }
 
-    /// Starts a task that checks it. If the check is the same as before, its last result still counts.
-    pub fn watch(
+    /// Gives it a check. If the check is the same as before, its last result still counts. A
+    /// restart that was announced before this agent started ends by `announced`. Returns what
+    /// [`Self::set_slack`] sets.
+    pub fn configure(
         &mut self,
-        wanted: config::ServiceConfig,
-        index: usize,
-        results: mpsc::Sender<AgentReport>,
-        checks: &mut JoinSet<()>,
-    ) {
+        wanted: &ServiceConfig,
+        announced: Instant,
+    ) -> watch::Receiver<Duration> {
         let check = wanted.check.to_string();
-        let before = self.watched.take().filter(|known| known.check == check);
+        let before = self.watched.take();
+        let is_starting = before
+            .as_ref()
+            .is_none_or(|before| before.starts_until.is_some());
+        let before = before.filter(|known| known.check == check);
         let restarts = before.as_ref().map(|before| before.restarts.clone());
         self.watched = Some(WatchedService {
             counts_for: wanted.interval + wanted.timeout,
             passed: before.as_ref().and_then(|before| before.passed),
             failure: before.as_ref().and_then(|before| before.failure.clone()),
+            starts_until: is_starting.then_some(announced),
             logged: before.as_ref().and_then(|before| before.logged),
             reports: before.and_then(|before| before.reports),
             reports_at_once: wanted.reports_at_once,
@@ -102,15 +122,23 @@ impl ServiceWatch {
             restarts: restarts.unwrap_or_default(),
             check,
         });
-        checks.spawn(watch(wanted, index, results));
+        self.slack.subscribe()
+    }
+
+    /// Sets how long its session outlasts a failure at least.
+    pub fn set_slack(&self, slack: Duration) {
+        self.slack.send_replace(slack);
+    }
+
+    /// Notes that `guard` got an answer with which its job goes on.
+    pub fn note_guard(&mut self, now: Instant) {
+        self.guarded = now;
     }
 
     /// Returns whether it works, as far as known.
     pub fn is_alive(&self, now: Instant) -> bool {
-        self.watched.as_ref().is_none_or(|watched| {
-            let passed = watched.passed;
-            passed.is_some_and(|passed| now.duration_since(passed) <= watched.counts_for)
-        })
+        let watched = self.watched.as_ref();
+        watched.is_none_or(|watched| watched.failure.is_none() && watched.has_passed_lately(now))
     }
 
     /// Returns why it does not work; `None` if it does.
@@ -118,9 +146,12 @@ impl ServiceWatch {
         let watched = self.watched.as_ref().filter(|_| !self.is_alive(now))?;
         let name = &self.name;
         Some(match &watched.failure {
-            Some(why) => Liveness::Fails(format!("{name} does not work: {why}")),
+            Some(Failure::Broken(why)) => Liveness::Fails(format!("{name} does not work: {why}")),
+            Some(Failure::Unclear(why)) => {
+                Liveness::Unconfirmed(format!("cannot check {name}: {why}"))
+            }
             None if watched.passed.is_some() => {
-                Liveness::Fails(format!("the check of {name} is overdue"))
+                Liveness::Unconfirmed(format!("the check of {name} is overdue"))
             }
             None => Liveness::Unconfirmed(format!("{name} has not been checked yet")),
         })
@@ -135,21 +166,25 @@ impl ServiceWatch {
         *left = left.checked_sub(1)?;
         let beat = self.sequence.next(clock::monotonic(), health);
         Some(match report {
-            FailureReport::Dead => beat.with_failure(),
+            FailureReport::Dead => {
+                self.reported_dead = clock::boot_time();
+                beat.with_failure()
+            }
             FailureReport::RestartedBy(time) => beat.with_restart(millis(*time - now)),
         })
     }
 
-    /// Returns the beat that announces a restart of the agent, which takes at most `silence`; `None` if the service does not
-    /// work.
+    /// Returns the beat that announces a restart of the agent, which takes at most `silence`; `None`
+    /// if the service does not work. A shutdown may just have kept its check from looking.
     pub fn restart_beat(
         &mut self,
         silence: Duration,
         now: Instant,
         health: HostHealth,
     ) -> Option<Message> {
-        let beat = self
-            .is_alive(now)
+        let watched = self.watched.as_ref();
+        let beat = watched
+            .is_none_or(|watched| watched.has_passed_lately(now))
             .then(|| self.sequence.next(clock::monotonic(), health));
         Some(beat?.with_restart(millis(silence)))
     }
@@ -167,39 +202,57 @@ impl ServiceWatch {
         let Some(watched) = &mut self.watched else {
             return false;
         };
-        watched.passed = outcome.is_ok().then_some(now);
-        watched.failure = outcome.as_ref().err().map(Failure::to_string);
-        let has_failed = matches!(outcome, Err(Failure::Broken(_)));
-        let report = watched
-            .report(memory, now)
-            .filter(|_| has_failed && watched.reports.is_none());
-        if outcome.is_ok() {
-            watched.reports = None;
-        } else if let Some(report) = report {
-            watched.reports = Some((REPORTS, report));
+        watched.failure = outcome.clone().err();
+        match outcome {
+            Ok(()) => {
+                (watched.passed, watched.reports, watched.starts_until) = (Some(now), None, None);
+                watched.restarts.pass();
+            }
+            Err(Failure::Broken(_)) => watched.passed = None,
+            Err(Failure::Unclear(_)) => {}
         }
-        self.log_outcome(outcome, metrics);
-        report.is_some() || !before && self.is_alive(now)
+        let is_reported = watched.announce_restart(memory, now) || self.release_report(now);
+        self.log_outcome(outcome, now, metrics);
+        is_reported || !before && self.is_alive(now)
     }
 
-    /// Returns how to restart the service if this result makes a restart due. `memory` is the host's available memory in percent.
-    pub fn due_restart(
-        &mut self,
-        outcome: &Result<(), Failure>,
-        memory: Option<u8>,
-        now: Instant,
-    ) -> Option<RestartConfig> {
+    /// Returns when to report its failure, if that is still to be done. The report waits for
+    /// `guard` to end its jobs, because the monitors may fail over at once.
+    pub fn report_due(&self) -> Option<Instant> {
+        let watched = self.watched.as_ref()?;
+        let due = self.guarded + GUARD_LEAD;
+        (watched.reports_at_once && watched.has_unreported_fault())
+            .then(|| watched.starts_until.map_or(due, |until| until.max(due)))
+    }
+
+    /// Lets its next beats report its failure, if that is due. Returns whether it was.
+    pub fn release_report(&mut self, now: Instant) -> bool {
+        let is_due = self.report_due().is_some_and(|due| due <= now);
+        if let Some(watched) = self.watched.as_mut().filter(|_| is_due) {
+            watched.reports = Some((REPORTS, FailureReport::Dead));
+        }
+        is_due
+    }
+
+    /// Returns how it is restarted, if it is.
+    pub fn on_failure(&self) -> Option<&RestartConfig> {
+        self.watched.as_ref()?.on_failure.as_ref()
+    }
+
+    /// Notes that its restart has ended.
+    pub fn end_restart(&mut self, now: Instant) {
+        if let Some(watched) = &mut self.watched {
+            watched.restarts.end(now);
+        }
+    }
+
+    /// Counts its last check if that found a fault, and returns how to restart the service if that
+    /// is due. `memory` is the host's available memory in percent.
+    pub fn due_restart(&mut self, memory: Option<u8>, now: Instant) -> Option<RestartConfig> {
         let name = &self.name;
-        let watched = self.watched.as_mut()?;
+        let watched = self.watched.as_mut().filter(|known| known.is_broken())?;
         let restart = watched.on_failure.as_ref()?;
-        let step = match outcome {
-            Ok(()) => {
-                watched.restarts.pass();
-                return None;
-            }
-            Err(Failure::Unclear(_)) => return None,
-            Err(Failure::Broken(_)) => watched.restarts.fail(restart.limits, memory, now),
-        };
+        let step = watched.restarts.fail(restart.limits, memory, now);
         match step {
             RestartStep::Refuse(RestartObstacle::Exhausted(next)) => {
                 let most = restart.limits.per_hour;
@@ -228,18 +281,19 @@ impl ServiceWatch {
         let was_alive = self.watched.as_ref().is_some_and(|w| w.passed.is_some());
         if was_alive && !self.is_alive(now) {
             let why = "its check is overdue".to_owned();
-            self.log_outcome(Err(Failure::Unclear(why)), metrics);
+            self.log_outcome(Err(Failure::Unclear(why)), now, metrics);
         }
     }
 
     /// Logs each change once.
-    fn log_outcome(&mut self, outcome: Result<(), Failure>, metrics: &Metrics) {
+    fn log_outcome(&mut self, outcome: Result<(), Failure>, now: Instant, metrics: &Metrics) {
         let name = &self.name;
         metrics.check(name, outcome.is_ok());
         let Some(watched) = &mut self.watched else {
             return;
         };
-        let before = watched.logged.replace(outcome.is_ok());
+        let kind = outcome.as_ref().copied().map_err(discriminant);
+        let before = watched.logged.replace(kind);
         if before == watched.logged {
             return;
         }
@@ -247,7 +301,7 @@ impl ServiceWatch {
             Ok(()) => {
                 tracing::info!(service = %name, "{name} works, sending beats ({})", watched.check);
             }
-            Err(Failure::Broken(why)) if watched.reports_at_once => {
+            Err(Failure::Broken(why)) if watched.reports_at_once && !watched.is_starting(now) => {
                 tracing::warn!(service = %name, "{name} does not work, reporting its failure: {why}");
             }
             Err(Failure::Broken(why)) => {
@@ -261,17 +315,38 @@ impl ServiceWatch {
 }
 
 impl WatchedService {
-    /// Returns how to report a failure to the monitors at `now`. `memory` is the host's available memory in percent.
-    fn report(&mut self, memory: Option<u8>, now: Instant) -> Option<FailureReport> {
-        if self.reports_at_once {
-            return Some(FailureReport::Dead);
+    fn has_passed_lately(&self, now: Instant) -> bool {
+        let passed = self.passed;
+        passed.is_some_and(|passed| now.duration_since(passed) <= self.counts_for)
+    }
+
+    fn is_starting(&self, now: Instant) -> bool {
+        self.starts_until.is_some_and(|until| now < until)
+    }
+
+    fn is_broken(&self) -> bool {
+        matches!(self.failure, Some(Failure::Broken(_)))
+    }
+
+    fn has_unreported_fault(&self) -> bool {
+        self.is_broken() && self.reports.is_none()
+    }
+
+    /// Lets its next beats announce a restart, if one is to follow. Returns whether they do.
+    /// `memory` is the host's available memory in percent.
+    fn announce_restart(&mut self, memory: Option<u8>, now: Instant) -> bool {
+        let Some(RestartConfig { limits, .. }) = self.on_failure else {
+            return false;
+        };
+        let announces = !self.reports_at_once
+            && self.has_unreported_fault()
+            && !self.is_starting(now)
+            && self.restarts.obstacle(limits, memory, now).is_none();
+        if announces {
+            let back = now + self.counts_for * limits.failures + limits.wait;
+            self.reports = Some((REPORTS, FailureReport::RestartedBy(back)));
         }
-        let limits = self.on_failure.as_ref()?.limits;
-        if self.restarts.obstacle(limits, memory, now).is_some() {
-            return None;
-        }
-        let checks = self.counts_for * limits.failures;
-        Some(FailureReport::RestartedBy(now + checks + limits.wait))
+        announces
     }
 }
 
@@ -279,102 +354,5 @@ fn millis(time: Duration) -> u32 {
     u32::try_from(time.as_millis()).unwrap_or(u32::MAX)
 }
 
-/// Repeats the check until nobody wants its results.
-async fn watch(wanted: config::ServiceConfig, index: usize, results: mpsc::Sender<AgentReport>) {
-    let mut tick = interval(wanted.interval);
-    tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    loop {
-        tick.tick().await;
-        let outcome = wanted.check.run(wanted.timeout).await;
-        if results.send((index, outcome)).await.is_err() {
-            return;
-        }
-    }
-}
-
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::checks::{Check, CommandCheck, Fault};
-
-    fn wanted(program: &str) -> config::ServiceConfig {
-        config::ServiceConfig {
-            name: "a".into(),
-            check: Check::Command(CommandCheck {
-                argv: vec![program.into()],
-            }),
-            interval: Duration::from_secs(5),
-            timeout: Duration::from_secs(2),
-            reports_at_once: false,
-            on_failure: None,
-        }
-    }
-
-    #[tokio::test]
-    async fn service_is_alive_while_its_last_check_is_recent_and_passed() {
-        let metrics = Metrics::new();
-        let sequence = BeatSequence::new("h", "a", Duration::ZERO, false, 1);
-        let mut service = ServiceWatch::new("a", sequence);
-        let now = Instant::now();
-        assert!(service.is_alive(now), "without a check it always is");
-
-        let mut checks = JoinSet::new();
-        let (results, mut reports) = mpsc::channel(1);
-        service.watch(wanted("true"), 3, results.clone(), &mut checks);
-        assert!(!service.is_alive(now), "nothing is known yet");
-        assert_eq!(reports.recv().await, Some((3, Ok(()))));
-        assert!(service.record_check(Ok(()), None, now, &metrics));
-        assert!(
-            !service.record_check(Ok(()), None, now, &metrics),
-            "it did before"
-        );
-        let later = |seconds| now + Duration::from_secs(seconds);
-        assert!(service.is_alive(later(7)) && !service.is_alive(later(8)));
-
-        service.watch(wanted("true"), 3, results.clone(), &mut checks);
-        assert!(service.is_alive(now), "the same check still counts");
-        let broken = Failure::Broken(Fault::Exit(1));
-        assert!(!service.record_check(Err(broken), None, now, &metrics));
-        assert!(!service.is_alive(now), "at once");
-        assert!(service.record_check(Ok(()), None, now, &metrics));
-        service.watch(wanted("false"), 3, results, &mut checks);
-        assert!(
-            !service.is_alive(now),
-            "another check has found nothing yet"
-        );
-    }
-
-    #[tokio::test]
-    async fn failure_is_reported_by_a_few_beats_if_configured() {
-        let metrics = Metrics::new();
-        let health = HostHealth { health: 0, boot: 7 };
-        let broken = || Err(Failure::Broken(Fault::Exit(1)));
-        for reports_at_once in [false, true] {
-            let sequence = BeatSequence::new("h", "a", Duration::ZERO, false, 1);
-            let mut service = ServiceWatch::new("a", sequence);
-            let wanted = config::ServiceConfig {
-                reports_at_once,
-                ..wanted("true")
-            };
-            let (results, _reports) = mpsc::channel(1);
-            service.watch(wanted, 1, results, &mut JoinSet::new());
-            let now = Instant::now();
-            let unclear = Err(Failure::Unclear("no permission".into()));
-            assert!(!service.record_check(unclear, None, now, &metrics));
-            assert_eq!(service.next_beat(now, health), None, "nothing is known");
-            for _ in 0..2 {
-                assert_eq!(
-                    service.record_check(broken(), None, now, &metrics),
-                    reports_at_once
-                );
-                assert!(!service.record_check(broken(), None, now, &metrics), "once");
-                let beats: Vec<_> = std::iter::from_fn(|| service.next_beat(now, health)).collect();
-                assert_eq!(beats.len(), if reports_at_once { 3 } else { 0 });
-                assert!(beats.iter().all(Message::reports_failure));
-                assert!(service.record_check(Ok(()), None, now, &metrics));
-                let beat = service.next_beat(now, health).unwrap();
-                assert!(!beat.reports_failure());
-            }
-        }
-    }
-}
+mod tests;
