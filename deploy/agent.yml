@@ -1,4 +1,4 @@
-# Configuration of the agent. Check it:         heartprobe agent --check --config.file agent.yml
+# Configuration of the agent. Check it:         sudo -u heartprobe heartprobe agent --check --config.file agent.yml
 # All keys, with units, ranges and defaults:   docs/agent.md
 
 # The fleet's key, a copy of the monitor's. File names are relative to this file.

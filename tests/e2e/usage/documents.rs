@@ -110,6 +110,8 @@ fn commands_in_pages_exist() {
     for (page, text) in pages() {
         for (_, line) in lines(&text).filter(|(is_code, _)| *is_code) {
             let line = line.split(" # ").next().unwrap_or(line);
+            // There, heartprobe is the name of a user.
+            let line = line.replace("sudo -u heartprobe ", "");
             let commands = |program: &'static str| {
                 let commands = line.split(program).skip(1);
                 commands.map(move |command| (program, command))
