@@ -72,6 +72,8 @@ pub enum TestPart {
     Simulate,
     /// In an emulator: the oldest kernel, and the kernel engine on the newest; with --full, all tests on both
     Kernels,
+    /// The guides for the agent and for services, with faults, under a real systemd; needs root
+    Guides,
     /// What `cargo xtask package` builds: the image, the chart and the role in containers, arm64 and the package in an emulator; needs root
     Package,
     /// The Helm chart against a Kubernetes control plane; needs root
@@ -93,6 +95,7 @@ impl TestPart {
             _ if !process::is_privileged() => &[],
             Self::Unit => &[setup::NETWORK],
             Self::E2e if is_quick => &[setup::QUICK_TESTS],
+            Self::Guides => &[setup::GUIDES],
             Self::Install => &[setup::INSTALL],
             Self::E2e | Self::Engines | Self::Upgrade | Self::Soak | Self::Kubernetes => {
                 &[setup::TESTS]
@@ -189,6 +192,7 @@ fn run_part(run: &mut TestRun<'_>, part: TestPart, options: &TestOptions) {
             simulate::run(run.root, &simulate::SimulateOptions::SHORT).map(|()| StepResult::Done)
         }),
         TestPart::Kernels => ("other kernels", |run, options| run.kernels(options.full)),
+        TestPart::Guides => ("guides under systemd", |run, _| run.guides()),
         TestPart::Package => return run.packages(),
         TestPart::Kubernetes => ("chart on a control plane", |run, _| run.kubernetes()),
         TestPart::Install => ("cargo install", |run, _| run.install()),

@@ -5,6 +5,7 @@ pub mod chart;
 pub mod compose;
 mod container;
 mod control_plane;
+pub mod guides;
 pub mod image;
 pub mod install;
 pub mod kubernetes;

@@ -109,6 +109,15 @@ pub const PACKAGES: Needs = &[&[
     Need::Package("mmdebstrap", "mmdebstrap"),
 ]];
 
+/// For playing the guides in containers.
+pub const GUIDES: Needs = &[
+    LINKS,
+    &[
+        Need::Package("mmdebstrap", "mmdebstrap"),
+        Need::Package("runc", "runc"),
+    ],
+];
+
 /// For the check of licences and vulnerabilities.
 pub const DEPENDENCIES: Needs = &[&[Need::Cargo(CARGO_DENY)]];
 

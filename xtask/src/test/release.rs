@@ -53,6 +53,18 @@ impl TestRun<'_> {
         });
     }
 
+    pub fn guides(&mut self) -> Result<StepResult> {
+        if !process::is_privileged() {
+            return self.cannot("containers and installing a Debian need root");
+        }
+        if let Some(reason) = setup::missing(self.root, &["mmdebstrap", "runc"]) {
+            return self.cannot(&reason);
+        }
+        process::run(self.cargo()?.args(super::BUILD_E2E.split(' ')))?;
+        trial::guides::run(self.root, &self.daemon)?;
+        Ok(StepResult::Done)
+    }
+
     pub fn kubernetes(&mut self) -> Result<StepResult> {
         if !process::is_root() {
             return self.cannot("its namespace needs root");

@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// What dpkg and the sandboxes of units need. The kernel's parameters stay read-only.
-const CAPABILITIES: [&str; 12] = [
+pub(super) const CAPABILITIES: [&str; 12] = [
     "CAP_CHOWN",
     "CAP_DAC_OVERRIDE",
     "CAP_FOWNER",
@@ -65,7 +65,8 @@ fn boot(root: &Path, release: &Release, script: &str) -> Result<()> {
     // The scripts ping with it, because the agent's package has no `ping`.
     let full = &release.native(Product::Full)?.standalone;
     fs::copy(full, files.join("full"))?;
-    configure(&folder)?;
+    let spec = specification(&folder, &CAPABILITIES)?;
+    fs::write(folder.join("config.json"), spec.to_string())?;
     let mut boot = Command::new("unshare");
     boot.current_dir(&folder)
         .args(["--mount", "sh", "-c", BOOT, "boot"]);
@@ -73,8 +74,8 @@ fn boot(root: &Path, release: &Release, script: &str) -> Result<()> {
     process::run_within(&mut boot, Duration::from_mins(11))
 }
 
-/// Writes the runtime's configuration for a container that boots. Its network has only loopback.
-fn configure(folder: &Path) -> Result<()> {
+/// Returns the runtime's configuration for a container that boots. Its network has only loopback.
+pub(super) fn specification(folder: &Path, capabilities: &[&str]) -> Result<Value> {
     printed(Command::new("runc").arg("spec").current_dir(folder))?;
     let file = folder.join("config.json");
     let mut spec: Value = serde_json::from_slice(&fs::read(&file)?)?;
@@ -83,7 +84,7 @@ fn configure(folder: &Path) -> Result<()> {
         "cwd": "/",
         "env": ["PATH=/usr/sbin:/usr/bin", "container=runc"],
         "user": {"uid": 0, "gid": 0},
-        "capabilities": {"bounding": CAPABILITIES, "effective": CAPABILITIES, "permitted": CAPABILITIES},
+        "capabilities": {"bounding": capabilities, "effective": capabilities, "permitted": capabilities},
     });
     spec["root"]["readonly"] = false.into();
     spec["linux"]["cgroupsPath"] = format!("/heartprobe-trial-{}", std::process::id()).into();
@@ -98,5 +99,5 @@ fn configure(folder: &Path) -> Result<()> {
     for place in ["/run", "/run/lock", "/tmp"] {
         mounts.push(json!({"destination": place, "type": "tmpfs", "source": "tmpfs"}));
     }
-    Ok(fs::write(file, spec.to_string())?)
+    Ok(spec)
 }
