@@ -116,6 +116,8 @@ pub(crate) async fn run(
     command
         .args(arguments)
         .envs(environment)
+        // With it, the command would talk to systemd in the monitor's name.
+        .env_remove("NOTIFY_SOCKET")
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());
