@@ -245,7 +245,7 @@ fn systemd_units_are_checked_by_systemctl() {
     let folder = tempfile::tempdir().unwrap();
     let fake = folder.path().join("systemctl");
     let script = format!(
-        "#!/bin/sh\necho \"$@\" >> {}/asked\n[ \"$4\" = good.service ] || exit 3\n",
+        "#!/bin/sh\necho \"$@\" >> {}/asked\n[ \"$4\" = good.service ]\n",
         folder.path().display()
     );
     fs::write(&fake, script).unwrap();
@@ -260,7 +260,9 @@ services:
   - {name: bad, check: {systemd: bad.service}, interval: 100ms}";
     let agent = Agent::start_by(command, &config(&monitor, services));
     monitor.until("the good one's", is("good"));
-    agent.until_logged("bad does not work, no more beats: bad.service is not active");
+    agent.until_logged(
+        "bad does not work, no more beats: bad.service is not active: systemctl exited with 1",
+    );
     is_silent(&monitor, "bad");
     let asked = fs::read_to_string(folder.path().join("asked")).unwrap();
     assert!(

@@ -29,7 +29,7 @@ const NOBODY: u32 = 65534;
 
 /// Answers as systemctl(1) does, but never about a unit whose name says so.
 const SYSTEMCTL: &str = r#"case "$*" in
-  *without-bus*) exit 1 ;;
+  *without-bus*) echo "Failed to connect to bus" >&2; exit 1 ;;
   *hanging*) exec sleep 600 ;;
   *SubState*umbrella*) echo SubState=exited ;;
   *SubState*) echo SubState=running ;;
@@ -69,8 +69,10 @@ impl Host {
     /// Starts an agent that reports and restarts at the first fault of one of these checks.
     fn start(&self, mut program: Command, checks: &[(&str, &str)], flags: &[&str]) -> Process {
         let services = checks.iter().map(|(name, check)| {
+            // A slow handshake on a busy machine would be a fault.
+            let timeout = if check.contains("https") { "30s" } else { "2s" };
             format!(
-                "  - {{name: {name}, check: {{{check}}}, interval: 500ms, \
+                "  - {{name: {name}, check: {{{check}}}, interval: 500ms, timeout: {timeout}, \
                  on_failure: {{command: [echo, {name}], failures: 1}}}}\n"
             )
         });

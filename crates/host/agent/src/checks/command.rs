@@ -3,11 +3,12 @@
 use std::{
     os::unix::process::ExitStatusExt as _,
     process::{ExitStatus, Stdio},
+    time::Duration,
 };
 
 use heartprobe_os::command::{RunningCommand, log_output};
 use rustix::process::Signal;
-use tokio::{io::AsyncReadExt as _, process};
+use tokio::{io::AsyncReadExt as _, process, time::sleep};
 
 use super::{Failure, Fault};
 
@@ -16,6 +17,10 @@ const SYSTEMD_VARIABLES: [&str; 3] = ["NOTIFY_SOCKET", "WATCHDOG_PID", "WATCHDOG
 
 /// The exit codes of a shell that cannot run a program, or cannot find it.
 const NOT_RUN: [i32; 2] = [126, 127];
+
+/// When systemd stops the agent, it sends SIGTERM to the running checks too, and the agent drops
+/// them within this time. Otherwise the signal is a check's verdict, as with BusyBox's `timeout`.
+const STOP_TIME: Duration = Duration::from_millis(500);
 
 /// How much of a command's output is read, bytes.
 const MAX_OUTPUT: u64 = 4096;
@@ -52,6 +57,22 @@ impl CommandCheck {
         self.wait(running).await
     }
 
+    /// Works like [`Self::run`], and also returns the first line of standard error.
+    pub async fn run_for_error(&self) -> (Result<(), Failure>, String) {
+        let mut running = match self.start(Stdio::null(), Stdio::piped()) {
+            Ok(running) => running,
+            Err(failure) => return (Err(failure), String::new()),
+        };
+        let mut bytes = Vec::new();
+        if let Some(errors) = running.child.stderr.take() {
+            // The exit code decides, whatever can be read.
+            let _ = errors.take(MAX_OUTPUT).read_to_end(&mut bytes).await;
+        }
+        let text = String::from_utf8_lossy(&bytes);
+        let line = text.trim().lines().next().unwrap_or_default().to_owned();
+        (self.wait(running).await, line)
+    }
+
     /// Runs it, and returns its standard output if it succeeds.
     pub async fn output(&self) -> Option<String> {
         let mut running = self.start(Stdio::piped(), Stdio::null()).ok()?;
@@ -81,7 +102,11 @@ impl CommandCheck {
     async fn wait(&self, mut running: RunningCommand) -> Result<(), Failure> {
         let program = self.program();
         let lost = |error| Failure::Unclear(format!("cannot wait for {program}: {error}"));
-        judge(program, running.wait().await.map_err(lost)?)
+        let status = running.wait().await.map_err(lost)?;
+        if status.signal() == Some(Signal::TERM.as_raw()) {
+            sleep(STOP_TIME).await;
+        }
+        judge(program, status)
     }
 }
 
@@ -92,11 +117,6 @@ fn judge(program: &str, status: ExitStatus) -> Result<(), Failure> {
             "{program} exited with {code}: a program is missing, or may not be run"
         ))),
         (Some(code), _) => Err(Fault::Exit(code).into()),
-        // When systemd stops the agent, it sends this signal to the running checks too. Other
-        // signals can be a check's own verdict, as with `timeout -s KILL`.
-        (None, signal) if signal == Signal::TERM.as_raw() => {
-            Err(Failure::Unclear(format!("{program} was ended by SIGTERM")))
-        }
         (None, signal) => Err(Fault::Signal(signal).into()),
     }
 }

@@ -29,10 +29,12 @@ impl Disk {
     }
 }
 
-/// Returns what it means that a file cannot be read. Only a missing file is the service's fault.
+/// Returns what it means that a file cannot be read. Only a missing file is the service's fault. It
+/// is missing too if the daemon of its FUSE mount has died.
 pub fn failure(path: &Path, error: &io::Error) -> Failure {
+    use io::ErrorKind::{NotADirectory, NotConnected, NotFound};
     match error.kind() {
-        io::ErrorKind::NotFound => Fault::NoFile(path.to_owned()).into(),
+        NotFound | NotADirectory | NotConnected => Fault::NoFile(path.to_owned()).into(),
         _ => Failure::Unclear(format!("cannot read {}: {error}", path.display())),
     }
 }

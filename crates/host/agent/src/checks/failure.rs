@@ -33,8 +33,8 @@ pub enum Fault {
     Exit(i32),
     #[error("was killed by signal {0}")]
     Signal(i32),
-    #[error("{0} is not active")]
-    InactiveUnit(String),
+    #[error("{0} is not active: systemctl exited with {1}")]
+    InactiveUnit(String, i32),
     #[error("no running process is named {0}")]
     NoProcess(String),
     #[error("{} does not exist", .0.display())]

@@ -33,19 +33,23 @@ impl HttpCheck {
             server.resolve(deadline),
             deadline.for_service(async { Ok(self.request().await) })
         );
-        match answer {
-            Ok(Ok(status)) if status.is_success() => Ok(()),
-            Ok(Ok(status)) => {
-                let url = redacted(&self.uri);
-                Err(Fault::Status { url, status }.into())
-            }
-            Ok(Err(error @ HttpError::Connect { .. })) => {
+        let answer = match answer {
+            Ok(Err(HttpError::Connect { .. })) => {
                 deadline.for_service(server.connect(&addresses?)).await?;
-                Err(failure(&error))
+                // The port is open, so perhaps only the client's own lookup has failed.
+                deadline
+                    .for_service(async { Ok(self.request().await) })
+                    .await?
             }
-            Ok(Err(error)) => Err(failure(&error)),
-            Err(late) => addresses.and(Err(late)),
+            Ok(answer) => answer,
+            Err(late) => return addresses.and(Err(late)),
+        };
+        let status = answer.map_err(|error| failure(&error))?;
+        if status.is_success() {
+            return Ok(());
         }
+        let url = redacted(&self.uri);
+        Err(Fault::Status { url, status }.into())
     }
 
     async fn request(&self) -> Result<StatusCode, HttpError> {

@@ -6,8 +6,8 @@ use tokio::time::timeout;
 
 use super::{CommandCheck, Failure, Fault};
 
-/// The exit codes of `systemctl is-active` for a unit that is not active, or does not exist. With
-/// any other code, it has no answer from systemd.
+/// The exit codes of `systemctl is-active` for a unit that is not active, or does not exist. If it
+/// has no answer from systemd, it exits with another code, and prints an error.
 const NOT_ACTIVE: [i32; 2] = [3, 4];
 
 /// How long to wait for a property of a unit.
@@ -25,12 +25,15 @@ impl SystemdCheck {
     pub async fn run(&self) -> Result<(), Failure> {
         let unit = &self.unit;
         let command = CommandCheck::of(&["systemctl", "is-active", "--quiet", "--", unit]);
-        command.run().await.map_err(|failure| match failure {
-            Failure::Broken(Fault::Exit(code)) if NOT_ACTIVE.contains(&code) => {
-                Fault::InactiveUnit(unit.clone()).into()
+        let (result, error) = command.run_for_error().await;
+        result.map_err(|failure| match failure {
+            Failure::Broken(Fault::Exit(code))
+                if NOT_ACTIVE.contains(&code) || error.is_empty() =>
+            {
+                Fault::InactiveUnit(unit.clone(), code).into()
             }
             Failure::Broken(fault) => Failure::Unclear(format!(
-                "cannot ask systemd about {unit}: systemctl {fault}"
+                "cannot ask systemd about {unit}: systemctl {fault}; {error}"
             )),
             unclear @ Failure::Unclear(_) => unclear,
         })

@@ -54,16 +54,14 @@ async fn command_check_uses_the_exit_code() {
         command(&["sh", "-c", "exit 3"]).run(LIMIT).await,
         "exited with 3",
     );
-    is_broken(
-        command(&["sh", "-c", "kill -9 $$"]).run(LIMIT).await,
-        "signal 9",
-    );
+    for (script, because) in [("kill -9 $$", "signal 9"), ("kill $$", "signal 15")] {
+        is_broken(command(&["sh", "-c", script]).run(LIMIT).await, because);
+    }
     for (argv, because) in [
         (&["/nonexistent/check"][..], "cannot run /nonexistent/check"),
         (&["/dev/null"], "cannot run /dev/null"),
         (&["sh", "-c", "/nonexistent/check"], "exited with 127"),
         (&["sh", "-c", "/dev/null"], "exited with 126"),
-        (&["sh", "-c", "kill $$"], "SIGTERM"),
     ] {
         is_unclear(command(argv).run(LIMIT).await, because);
     }
