@@ -14,6 +14,7 @@ mod churn;
 pub mod domains;
 mod incident;
 mod kind;
+mod legacy;
 mod measurement;
 #[doc(hidden)]
 pub mod paging;

@@ -68,17 +68,6 @@ impl Headline {
         }
     }
 
-    /// Reverses [`Self::downgrade`].
-    pub fn upgrade(&mut self) {
-        if let IncidentScope::Job(job) = &self.scope
-            && let Some((kind, id)) = job.split_once(": ")
-            && let Some(kind) = IncidentKind::from_name(kind)
-            && !Release::V0_2.knows(kind)
-        {
-            (self.kind, self.scope) = (kind, IncidentScope::of_finding(kind, id.to_owned()));
-        }
-    }
-
     /// Returns whether the incident opened for a round-trip time far above the usual one, and not
     /// for late replies or load. Released monitors store and announce that only in the cause.
     pub fn is_slower_than_usual(&self) -> bool {

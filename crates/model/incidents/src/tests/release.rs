@@ -55,6 +55,18 @@ fn downgrade_is_reversible() {
 }
 
 #[test]
+fn job_stays_a_job_whatever_its_name() {
+    for name in ["certificate: renew", "cluster: backup", "unwatched: hosts"] {
+        let mut job = headline(IncidentKind::Job);
+        job.scope = IncidentScope::Job(name.into());
+        job.labels.insert("job_name".into(), name.into());
+        let mut read = job.clone();
+        read.upgrade();
+        assert_eq!(read, job);
+    }
+}
+
+#[test]
 fn saved_incidents_hide_newer_kinds_and_lose_only_unknown_ones() {
     use IncidentKind::{Certificate, Down, Job, Unwatched};
     let kinds = [Down, Job, Certificate, Unwatched];
