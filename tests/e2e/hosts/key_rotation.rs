@@ -6,7 +6,7 @@ use heartprobe_tests::{
     agent::{Agent, HOST, MONITOR, RUN},
     daemon::{Daemon, State, folder, heartprobe},
     net::Net,
-    process::Process,
+    process::{Process, poll},
     require_root,
 };
 use rustix::process::Signal;
@@ -110,4 +110,35 @@ groups: [{{name: web, services: [agent, app], {settings}, targets: [{targets}]}}
             );
         }
     }
+}
+
+#[test]
+fn wrong_key_is_not_blamed_on_another_host_at_the_same_address() {
+    require_root!();
+    let (net, files) = (Net::new(), folder());
+    fs::write(files.path().join("key"), "1".repeat(32)).unwrap();
+    let alone = format!(
+        "keys: {{current: key}}
+defaults: {{interval: 500ms, timeout: 450ms, session_timeout: 2s, probe: icmp}}
+groups:
+- {{name: db, services: [postgres], targets: [{{name: neighbour, address: {HOST}}}]}}\n"
+    );
+    let both = format!("{alone}- {{name: web, services: [agent], targets: [{HOST}]}}\n");
+    let _agent = Agent::start(&net, "");
+    let daemon = Daemon::run_in(files, &net.monitor, &both);
+    let until_blamed = |host: &str, is_blamed: bool| {
+        let path = format!("targets/{host}");
+        let found = poll(RUN, || {
+            let target = daemon.json(&path);
+            let has_hint = target["cause"].to_string().contains("invalid signature");
+            (target["state"] == "zombie" && has_hint == is_blamed).then_some(())
+        });
+        assert!(found.is_some(), "{}", daemon.json(&path));
+    };
+    until_blamed(&format!("web/{HOST}"), true);
+    until_blamed("db/neighbour", false);
+
+    // No target has the agent's name now, so its heartbeats would count for the address.
+    daemon.reload(&alone);
+    until_blamed("db/neighbour", true);
 }

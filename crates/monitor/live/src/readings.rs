@@ -10,7 +10,6 @@ use heartprobe_rows::{
     path_quality::MtuStatus,
     paths::WorstPath,
     recent_pings::{OverdueReplies, PingResult},
-    wrong_keys::ClaimedSender,
 };
 use heartprobe_time::Moment;
 use heartprobe_verdicts::{
@@ -307,20 +306,19 @@ impl<'a> TargetReading<'a> {
             | Cause::RestartAnnounced => true,
             _ => false,
         };
-        let names = (self.services()).map(|own| ClaimedSender::Name(own.service.identity[0]));
-        let address = self
-            .target
-            .address
-            .map(|at| ClaimedSender::Address(at.ip()));
-        let is_wrong = |sender| {
-            self.observed()
-                .wrong_keys
-                .contains(sender, self.snapshot.at)
-        };
-        if needs_key && names.take(1).chain(address).any(is_wrong) {
+        if needs_key && self.sends_with_wrong_key() {
             return Cause::WrongKey(cause.into());
         }
         cause
+    }
+
+    /// As for valid heartbeats, the address counts only if the claimed name is no other host's.
+    fn sends_with_wrong_key(&self) -> bool {
+        let (wrong_keys, now) = (&self.observed().wrong_keys, self.snapshot.at);
+        let name = (self.services().next()).map(|service| service.service.identity[0]);
+        let claimed = || wrong_keys.name_at(self.target.address?.ip(), now);
+        name.is_some_and(|name| wrong_keys.has_name(name, now))
+            || claimed().is_some_and(|name| !self.snapshot.live.expects_beats_of(name))
     }
 
     /// Returns what this monitor alone thinks of it.

@@ -22,6 +22,7 @@ use crate::{
     events::Events,
     extension::Extensions,
     flapping::Flapping,
+    fleet_cache::FleetCache,
     identity::ClusterIdentity,
     incidents::IncidentBoard,
     maintenance::{Maintenance, TargetsInMaintenance},
@@ -61,6 +62,8 @@ pub struct Live {
     pub shared: OnceLock<SharedFleet>,
     /// What features add.
     pub extensions: Extensions,
+    /// The identities of the hosts that have services, sorted.
+    senders: FleetCache<Vec<u64>>,
     /// Counts the whole fleet.
     pub(crate) whole_counter: StateCounter,
     /// Counts this monitor's shard.
@@ -119,6 +122,19 @@ pub(super) struct RealtimeClock {
 }
 
 impl Live {
+    /// Returns whether the host with this identity has services, in any shard.
+    pub(crate) fn expects_beats_of(&self, host: u64) -> bool {
+        let fleet = self.whole_fleet();
+        let senders = self.senders.get(&fleet, || {
+            let services = fleet.services();
+            let mut hosts: Vec<_> = services.map(|(_, service)| service.identity[0]).collect();
+            hosts.sort_unstable();
+            hosts.dedup();
+            hosts
+        });
+        senders.binary_search(&host).is_ok()
+    }
+
     /// Creates the state of a monitor without a fleet, for `targets` targets; the other rows of the table are for services.
     pub fn new(table: Arc<Table>, targets: usize, paths: u8) -> Self {
         let services = table.rows().len() - targets;
@@ -143,6 +159,7 @@ impl Live {
             events: Events::default(),
             shared: OnceLock::new(),
             extensions: Extensions::default(),
+            senders: FleetCache::default(),
             whole_counter: StateCounter::default(),
             own_counter: StateCounter::default(),
         }

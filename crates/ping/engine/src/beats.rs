@@ -23,7 +23,7 @@ use heartprobe_rows::{
     engine::{Arrival, BeatHandler},
     key_id::KeyId,
     received::ReceiveCounters,
-    wrong_keys::{ClaimedSender, WrongKeys},
+    wrong_keys::WrongKeys,
 };
 use probe_common::{
     beat::{Beat, BeatFate},
@@ -185,11 +185,10 @@ fn verify<'a>(
 
 fn report_wrong_key(datagram: &ReceivedDatagram<'_>, senders: &WrongKeys, log: &mut LogLimit<()>) {
     let (source, now) = (datagram.source.ip().to_canonical(), datagram.received);
-    senders.add(ClaimedSender::Address(source), now);
     if let Ok(packet) = Packet::from_bytes(datagram.bytes)
         && let Ok(beat) = packet.message()
     {
-        senders.add(ClaimedSender::Name(beat.received), now);
+        senders.add(source, beat.received, now);
     }
     if log.count((), now).is_some() {
         tracing::warn!(
