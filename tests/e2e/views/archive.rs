@@ -22,7 +22,7 @@ use heartprobe_tests::{
     racks::{Racks, host, rack},
     require_root,
 };
-use heartprobe_verdicts::verdict::State;
+use heartprobe_verdicts::{cause::CauseFacts, verdict::State};
 use rustix::process::Signal;
 
 use crate::paging::incidents::{FAST, json, printed, until_open};
@@ -95,6 +95,7 @@ fn write_old_history(storage: &Path) {
             from: Some(from),
             to: Some(to),
             cause: "at midnight".into(),
+            facts: CauseFacts::default(),
         })
     };
     let start = Record::Start {

@@ -16,7 +16,7 @@ use heartprobe_tests::{
     process::poll,
     require_root,
 };
-use heartprobe_verdicts::verdict::State;
+use heartprobe_verdicts::{cause::CauseFacts, verdict::State};
 use probe_common::siphash::identity;
 use serde_json::Value;
 
@@ -71,6 +71,7 @@ fn record_events(storage: &Path, start: u64) {
             from: Some(from),
             to: Some(to),
             cause: "3 missed in a row".into(),
+            facts: CauseFacts::default(),
         })
         .encode()
         .unwrap()

@@ -1,7 +1,10 @@
 //! Why a target or a service is in its state.
 
+mod facts;
+
 use std::{fmt, net::IpAddr, sync::Arc};
 
+pub use self::facts::{CauseFacts, CauseKind};
 use super::{
     connection::{FailedProbe, Failure},
     rejection::RejectionReason,
@@ -77,8 +80,13 @@ pub enum Cause {
     MassFailure(Arc<str>),
     /// It is no longer configured.
     Removed,
-    /// Maintenance begins or ends. Holds the description. This cause appears only in events, never in a verdict.
-    Maintenance(Arc<str>),
+    /// Discovery has added it. This cause and the next two appear only in events.
+    Discovered,
+    /// Maintenance begins. Holds its planned end in ms since the Unix epoch, unless it lasts until
+    /// each host is up, and its description.
+    MaintenanceBegins(Arc<(Option<u64>, String)>),
+    /// Maintenance ends. Holds its reason.
+    MaintenanceEnds(Arc<str>),
     /// Another cause, while heartbeats of the host arrive with an invalid signature.
     WrongKey(Arc<Self>),
     /// Another cause, and where the path to the host ends.
@@ -145,7 +153,11 @@ impl Cause {
         let two = |some: u8, all: u8| u32::from(some) << 8 | u32::from(all);
         let (cause, figure) = match *self {
             // A removed target leaves no state behind.
-            Self::NoResult | Self::Removed | Self::Maintenance(_) => (0, 0),
+            Self::NoResult
+            | Self::Removed
+            | Self::Discovered
+            | Self::MaintenanceBegins(_)
+            | Self::MaintenanceEnds(_) => (0, 0),
             Self::Answers => (1, 0),
             Self::Late(figure) => (2, figure),
             Self::CpuLoad(figure) => (3, figure),
@@ -298,7 +310,10 @@ impl fmt::Display for Cause {
             Self::MassFailure(failure) if failure.is_empty() => {
                 f.write_str("silent together with many others")
             }
-            Self::MassFailure(text) | Self::Maintenance(text) => f.write_str(text),
+            Self::MassFailure(text) => f.write_str(text),
+            Self::Discovered => f.write_str("added by discovery"),
+            Self::MaintenanceBegins(window) => write!(f, "maintenance begins, {}", window.1),
+            Self::MaintenanceEnds(reason) => write!(f, "maintenance has ended: {reason}"),
             Self::Removed => f.write_str("no longer configured"),
             Self::WrongKey(cause) => write!(f, "{cause}; {}", Self::WRONG_KEY),
             Self::Traced(traced) => write!(f, "{}; {}", traced.0, traced.1),

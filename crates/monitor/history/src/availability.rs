@@ -37,6 +37,7 @@ use heartprobe_storage::damage::Damage;
 use heartprobe_time::time_set::TimeSet;
 use heartprobe_verdicts::{
     availability::{Availability, BOOT_TIME, Coverage, StateChange, StateTimeline},
+    cause::CauseKind,
     verdict::State,
 };
 use probe_common::index::TargetIndex;
@@ -46,7 +47,6 @@ use self::{
     timelines::Timelines,
 };
 use super::{
-    cause::CauseKind,
     cohorts::{Cohort, LabelFilter, SpanIndex, TargetPeriod, WholeFleet},
     copies::{self, CopyFile},
     cuts,
@@ -80,6 +80,8 @@ pub struct FleetHistory {
     timelines: Timelines,
     causes: Vec<Box<str>>,
     cause_numbers: HashMap<Box<str>, u32>,
+    /// For each cause, the dead parent that it names.
+    dead_parents: Vec<Option<Box<str>>>,
     /// For each cause, when the dead parent that it names was in maintenance.
     planned: Vec<TimeSet>,
     /// The spans of membership that have ended, and all maintenance.
@@ -139,6 +141,7 @@ impl FleetHistory {
             numbers: TargetNumbers::new(whole.fleet.clone()),
             timelines: Timelines::default(),
             causes: vec![departures::CAUSE.into()],
+            dead_parents: vec![None],
             departures: HashMap::new(),
             hidden: HashMap::new(),
             resting: HashMap::new(),
@@ -278,13 +281,13 @@ impl FleetHistory {
         if event.service.is_some() || event.is_maintenance() {
             return;
         }
-        let is_cut_off = event.to == Some(State::Unknown) && event.cause_kind().is_cut_off();
+        let is_cut_off = event.to == Some(State::Unknown) && event.facts.kind.is_cut_off();
         let to = if is_cut_off {
             Some(State::Dead)
         } else {
             event.to
         };
-        let (mut cause, is_discovered) = (0, event.cause_kind() == CauseKind::Discovered);
+        let (mut cause, is_discovered) = (0, event.facts.kind == CauseKind::Discovered);
         let lapse = event.lapse().filter(|_| event.time >= self.upgraded);
         if lapse.is_some() || matches!(to, Some(State::Dead | State::Zombie)) {
             cause = *self
@@ -292,6 +295,8 @@ impl FleetHistory {
                 .entry(event.cause)
                 .or_insert_with_key(|cause| {
                     self.causes.push(cause.clone());
+                    self.dead_parents
+                        .push(event.facts.dead_parent().map(Box::from));
                     self.causes.len() as u32 - 1
                 });
         }
@@ -375,7 +380,13 @@ impl FleetHistory {
         }
         self.add_removed_before_roster();
         let past_of = |host| self.past_of(host);
-        self.planned = cuts::planned(&self.causes, &self.numbers, &self.spans, self.now, past_of);
+        self.planned = cuts::planned(
+            &self.dead_parents,
+            &self.numbers,
+            &self.spans,
+            self.now,
+            past_of,
+        );
         Ok(journal.complete)
     }
 

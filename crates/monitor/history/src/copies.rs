@@ -11,7 +11,7 @@ use std::{
 
 use heartprobe_incident_types::Incident;
 use heartprobe_os::files::{replace, set_aside};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, ser::Error as _};
 
 use super::{
     journal::{Span, encode, read_frames},
@@ -25,7 +25,7 @@ const FOLDER: &str = "copies";
 const EXTENSION: &str = "copy";
 
 /// All that one monitor has recorded of a period. Times are wall-clock ms since the Unix epoch.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug)]
 pub(super) struct Excerpt {
     pub time: Range<u64>,
     pub rank: Rank,
@@ -35,6 +35,52 @@ pub(super) struct Excerpt {
     pub spans: Vec<Span>,
     /// The incidents that ended in the period, as JSON, if they are too old for the exchange of recent incidents.
     pub incidents: Vec<String>,
+}
+
+/// The facts of the events come last, where older releases ignore them.
+impl Serialize for Excerpt {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        let facts = self
+            .events
+            .iter()
+            .map(|event| event.write_facts(Vec::new()));
+        let facts: Vec<_> = facts.collect::<Result<_, _>>().map_err(S::Error::custom)?;
+        let Self {
+            time,
+            rank,
+            events,
+            spans,
+            incidents,
+        } = self;
+        (time, rank, events, spans, incidents, facts).serialize(to)
+    }
+}
+
+impl<'de> Deserialize<'de> for Excerpt {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        let (time, rank, events, spans, incidents, TrailingFacts(facts)) =
+            Deserialize::deserialize(from)?;
+        let mut excerpt = Self {
+            time,
+            rank,
+            events,
+            spans,
+            incidents,
+        };
+        for (at, event) in excerpt.events.iter_mut().enumerate() {
+            event.read_facts(facts.get(at).map_or(&[], Vec::as_slice));
+        }
+        Ok(excerpt)
+    }
+}
+
+/// The stored facts of each event. The excerpt of an older release ends before them.
+struct TrailingFacts(Vec<Vec<u8>>);
+
+impl<'de> Deserialize<'de> for TrailingFacts {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        Ok(Self(Vec::deserialize(from).unwrap_or_default()))
+    }
 }
 
 impl Excerpt {

@@ -8,20 +8,18 @@ use heartprobe_live::parent_windows::GRACE;
 use heartprobe_time::time_set::TimeSet;
 use probe_common::index::TargetIndex;
 
-use crate::{cause::CauseKind, cohorts::SpanIndex, names::TargetNumbers};
+use crate::{cohorts::SpanIndex, names::TargetNumbers};
 
-/// Returns for each cause when a window of the dead parent that it names covered its hosts.
+/// Returns for each dead parent in `of_causes` when one of its windows covered its hosts.
 /// `past_of` returns when a host was added, and when it was down.
 pub(crate) fn planned(
-    causes: &[Box<str>],
+    of_causes: &[Option<Box<str>>],
     numbers: &TargetNumbers,
     spans: &SpanIndex,
     now: u64,
     past_of: impl Fn(TargetIndex) -> (u64, TimeSet),
 ) -> Vec<TimeSet> {
-    let names = causes
-        .iter()
-        .map(|cause| CauseKind::of(cause).dead_parent());
+    let names = of_causes.iter().map(Option::as_deref);
     let mut cuts: HashMap<_, _> = names.clone().map(|name| (name, Vec::new())).collect();
     let parents = numbers.known().filter(|&(name, number)| {
         cuts.contains_key(&Some(name)) && spans.timed_maintenance(number).next().is_some()

@@ -13,15 +13,16 @@
 mod availability;
 mod backlog;
 mod catch_up;
-mod cause;
 mod clock;
 mod cohorts;
 mod copies;
 pub mod cuts;
 mod epochs;
+mod facts;
 mod files;
 mod interner;
 mod journal;
+mod legacy;
 mod names;
 mod outline;
 mod parents;
@@ -51,7 +52,6 @@ use heartprobe_verdicts::verdict::State;
 pub use self::{
     availability::{FleetHistory, outages::PastOutage},
     catch_up::HistoryTopic,
-    cause::CauseKind,
     cohorts::{Cohort, Labels, TargetPeriod},
     copies::add_copied_incidents,
     names::TargetNumbers,

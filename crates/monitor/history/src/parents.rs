@@ -21,7 +21,7 @@ const CHECKS_PER_MS: u64 = 100;
 /// Returns whether an event restates that a host is behind a dead parent. Such an event is
 /// backdated, so in a record it can follow the events of a later period.
 pub(super) fn is_explanation(event: &PastEvent) -> bool {
-    event.id == 0 && event.cause_kind().dead_parent().is_some()
+    event.id == 0 && event.facts.dead_parent().is_some()
 }
 
 /// The `unknown` hosts that have parents but no dead one yet, each with the time at which it became `unknown`.
@@ -34,7 +34,7 @@ pub(super) struct UnexplainedHosts {
 impl UnexplainedHosts {
     pub fn follow(&mut self, event: &PastEvent, fleet: &Fleet) {
         let is_unexplained =
-            event.to == Some(State::Unknown) && event.cause_kind().dead_parent().is_none();
+            event.to == Some(State::Unknown) && event.facts.dead_parent().is_none();
         if !is_unexplained && self.hosts.is_empty() {
             return;
         }
@@ -88,7 +88,7 @@ impl UnexplainedHosts {
                 time,
                 &subject,
                 [Some(State::Unknown); 2],
-                cause.to_string(),
+                &cause,
             ));
             false
         });

@@ -8,11 +8,11 @@ use std::{
 
 use heartprobe_fleet::{ServiceId, TargetId};
 use heartprobe_live::events::{Event, Subject};
-use heartprobe_verdicts::verdict::State;
-use serde::{Deserialize, Serialize};
-
-/// The cause with which a target of a discovery source is added. Reports depend on this text.
-pub(super) const DISCOVERED: &str = "added by discovery";
+use heartprobe_verdicts::{
+    cause::{Cause, CauseFacts},
+    verdict::State,
+};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// The id of a copied event is about its time in ms multiplied by this. A monitor's own ids start at the time in µs, so they are
 /// higher, and clients that follow new events by id never mistake a copy for one.
@@ -46,6 +46,7 @@ pub enum Record {
 
 /// A change of the verdict on a target or a service.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct PastEvent {
     /// The event's id; later events have higher ids. 0 marks a restated state, which is not listed as an event.
     pub id: u64,
@@ -62,8 +63,28 @@ pub struct PastEvent {
     pub from: Option<State>,
     /// The new state; `null`: it is no longer configured.
     pub to: Option<State>,
-    /// Why.
+    /// Why, for people.
     pub cause: Box<str>,
+    /// Why, for programs.
+    #[serde(default, with = "crate::facts::only_in_json")]
+    pub facts: CauseFacts,
+}
+
+impl Serialize for PastEvent {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        Self::serialize(self, to)
+    }
+}
+
+impl<'de> Deserialize<'de> for PastEvent {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        let is_json = from.is_human_readable();
+        let mut event = Self::deserialize(from)?;
+        if is_json {
+            event.complete_facts();
+        }
+        Ok(event)
+    }
 }
 
 /// A record with its checksum, as stored between two zero bytes.
@@ -77,6 +98,20 @@ struct RecordFrame<'a> {
 impl PastEvent {
     /// Creates an event. `change` holds the old and the new state.
     pub fn new(
+        id: u64,
+        time: u64,
+        subject: &Subject,
+        change: [Option<State>; 2],
+        cause: &Cause,
+    ) -> Self {
+        Self {
+            facts: cause.facts(),
+            ..Self::with_text(id, time, subject, change, cause.to_string())
+        }
+    }
+
+    /// Creates an event whose cause has no facts.
+    pub fn with_text(
         id: u64,
         time: u64,
         subject: &Subject,
@@ -97,6 +132,7 @@ impl PastEvent {
             from,
             to,
             cause: cause.into(),
+            facts: CauseFacts::default(),
         }
     }
 
@@ -146,13 +182,7 @@ impl From<&Event> for PastEvent {
     fn from(event: &Event) -> Self {
         let change = [event.from, event.to];
         let time = event.time / 1_000_000;
-        Self::new(
-            event.sequence,
-            time,
-            &event.subject,
-            change,
-            event.cause.to_string(),
-        )
+        Self::new(event.sequence, time, &event.subject, change, &event.cause)
     }
 }
 
@@ -164,6 +194,10 @@ impl Record {
     pub fn encode(&self) -> io::Result<Vec<u8>> {
         // Growing a buffer byte by byte would take most of the time of a mass outage.
         let record = postcard::to_extend(self, Vec::with_capacity(128));
+        let record = record.and_then(|bytes| match self {
+            Self::Event(event) => event.write_facts(bytes),
+            Self::Start { .. } => Ok(bytes),
+        });
         frame(&record.map_err(|error| io::Error::other(error.to_string()))?)
     }
 }
@@ -205,9 +239,14 @@ pub(super) fn visit(bytes: &mut [u8], mut take: impl FnMut(Option<Record>)) {
     for frame in frames {
         match unframe(frame)
             .filter(|record| !record.is_empty())
-            .map(postcard::from_bytes)
+            .map(postcard::take_from_bytes)
         {
-            Some(Ok(record)) => take(Some(record)),
+            Some(Ok((mut record, rest))) => {
+                if let Record::Event(event) = &mut record {
+                    event.read_facts(rest);
+                }
+                take(Some(record));
+            }
             // The checksum is right, so a later release has written this type of record.
             Some(Err(_)) => {}
             None => take(None),
@@ -257,6 +296,7 @@ mod tests {
             from: Some(State::Up),
             to: Some(State::Dead),
             cause: "3 missed in a row".into(),
+            facts: CauseFacts::default(),
         })
     }
 

@@ -24,7 +24,7 @@ use heartprobe_os::{
     threads,
 };
 use heartprobe_time::Moment;
-use heartprobe_verdicts::verdict::State;
+use heartprobe_verdicts::{cause::Cause, verdict::State};
 use prometheus::IntGauge;
 use tokio::{
     runtime,
@@ -39,7 +39,7 @@ use super::{
     clock::ClockSetting,
     files::{HistoryWriter, MARK_INTERVAL, dated_files},
     parents::UnexplainedHosts,
-    record::{DISCOVERED, Record, is_unwell},
+    record::{Record, is_unwell},
 };
 
 /// How often the recorder reads the clock. A tick that is late by `PAUSED` means that the process was suspended.
@@ -342,7 +342,8 @@ impl Recorder {
             let target = fleet.find(event.subject().target());
             let target = target.and_then(|index| fleet.target(index));
             if target.is_some_and(|target| target.origin == Origin::Listed) {
-                event.cause = DISCOVERED.into();
+                event.cause = Cause::Discovered.to_string().into();
+                event.facts = Cause::Discovered.facts();
             }
         }
         Record::Event(event).encode()
@@ -403,7 +404,7 @@ impl Recorder {
             .filter(|_| !self.are_new_recorded && self.live.shared.get().is_none());
         new.into_iter().flatten().map(move |id| {
             let subject = Subject::Target(id.clone());
-            PastEvent::new(0, at, &subject, [None, Some(State::Pending)], String::new())
+            PastEvent::with_text(0, at, &subject, [None, Some(State::Pending)], String::new())
         })
     }
 
@@ -414,7 +415,7 @@ impl Recorder {
         let event = |subject: Subject, reading: SubjectReading<'_>| {
             let time = self.setting.wall(reading.verdict.since());
             let change = [Some(State::Pending), Some(reading.verdict.state())];
-            PastEvent::new(0, time, &subject, change, reading.cause.to_string())
+            PastEvent::new(0, time, &subject, change, &reading.cause)
         };
         let targets = overview
             .not_up()
@@ -447,8 +448,7 @@ impl Recorder {
             let since = self.setting.wall(known.verdict.since());
             let time = since.max(known_until);
             let change = [Some(before), Some(state)];
-            (state == State::Up)
-                .then(|| PastEvent::new(0, time, subject, change, known.cause.to_string()))
+            (state == State::Up).then(|| PastEvent::new(0, time, subject, change, &known.cause))
         });
         recovered.collect()
     }
@@ -461,7 +461,7 @@ fn unlisted(unwell: &HashMap<Subject, State>, fleet: &Fleet, until: u64) -> Vec<
         let target = subject.target();
         let list = fleet.unread_list_of(&target.group)?;
         let (change, time) = ([Some(State::Pending), Some(state)], until.saturating_sub(1));
-        let event = || PastEvent::new(0, time, subject, change, list.to_string());
+        let event = || PastEvent::with_text(0, time, subject, change, list.to_string());
         fleet.find(target).is_none().then(event)
     });
     events.collect()

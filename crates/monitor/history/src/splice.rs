@@ -224,7 +224,7 @@ fn copy_includes_a_later_explanation_unless_a_gap_precedes_it() {
             group: "web".into(),
             target: name.into(),
         });
-        PastEvent::new(id, time, &subject, change.map(Some), cause.to_string())
+        PastEvent::new(id, time, &subject, change.map(Some), &cause)
     };
     let unknown = event(
         1,

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use heartprobe_fleet::Fleet;
-use heartprobe_history::{CauseKind, PastEvent};
+use heartprobe_history::PastEvent;
 use heartprobe_incidents::{IncidentKind, replay::Outage};
-use heartprobe_verdicts::{availability::BOOT_TIME, verdict::State};
+use heartprobe_verdicts::{availability::BOOT_TIME, cause::CauseKind, verdict::State};
 
 use super::{ALWAYS, Outages};
 
@@ -28,10 +28,7 @@ struct Course {
 /// Returns the symptom with which an event begins an outage.
 fn symptom(event: &PastEvent) -> Option<IncidentKind> {
     match (event.to?, &event.service) {
-        (State::Unknown, None) => event
-            .cause_kind()
-            .is_cut_off()
-            .then_some(IncidentKind::Down),
+        (State::Unknown, None) => event.facts.kind.is_cut_off().then_some(IncidentKind::Down),
         // A trace only adds to the cause.
         _ if event.from == event.to => None,
         (State::Dead, Some(_)) => Some(IncidentKind::Service),
@@ -44,7 +41,7 @@ fn symptom(event: &PastEvent) -> Option<IncidentKind> {
 fn ends_outage(event: &PastEvent) -> bool {
     match event.to {
         // A dead service has an event of its own.
-        Some(State::Zombie) => event.cause_kind() == CauseKind::DeadService,
+        Some(State::Zombie) => event.facts.kind.is_of_services(),
         state => state.is_none_or(State::is_up),
     }
 }
@@ -72,7 +69,7 @@ pub(super) fn add_outages(
         match (event.from, event.to) {
             (None, Some(State::Pending)) => {
                 course.added = is_new.then_some(event.time).or(course.added);
-                course.is_discovered = event.cause_kind() == CauseKind::Discovered;
+                course.is_discovered = event.facts.kind == CauseKind::Discovered;
                 continue;
             }
             (Some(State::Pending), _) if is_new => {

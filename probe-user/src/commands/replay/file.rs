@@ -10,7 +10,7 @@ use heartprobe_fleet::{Fleet, TargetId};
 use heartprobe_history::PastEvent;
 use heartprobe_import::table::{self, DELIMITERS, HEADER_WITHIN, Row};
 use heartprobe_incidents::{IncidentKind, replay::Outage};
-use heartprobe_verdicts::verdict::State;
+use heartprobe_verdicts::{cause::CauseFacts, verdict::State};
 
 use super::{ALWAYS, Outages, error::OutageFileError, events, maintenance, times::TimeReader};
 
@@ -202,7 +202,7 @@ impl RowReader {
                 }),
         };
         let time = self.times.read(row, time)?;
-        self.events.push(PastEvent {
+        let mut event = PastEvent {
             id: row.line,
             time: time.ok_or_else(|| error("the time is missing".to_owned()))?,
             group: text(GROUP).into(),
@@ -213,7 +213,10 @@ impl RowReader {
             from: state("from")?,
             to: state("to")?,
             cause: text(&["cause"]).into(),
-        });
+            facts: CauseFacts::default(),
+        };
+        event.complete_facts();
+        self.events.push(event);
         Ok(())
     }
 

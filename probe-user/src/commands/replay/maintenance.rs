@@ -8,7 +8,7 @@ use std::{
 };
 
 use heartprobe_fleet::{Fleet, TargetSearch};
-use heartprobe_history::{CauseKind, PastEvent, cuts};
+use heartprobe_history::{PastEvent, cuts};
 use heartprobe_incidents::{
     IncidentKind,
     replay::{Outage, Replay},
@@ -18,6 +18,7 @@ use heartprobe_live::{
     parent_windows::GRACE,
 };
 use heartprobe_time::time_set::TimeSet;
+use heartprobe_verdicts::cause::CauseKind;
 use probe_common::index::TargetIndex;
 
 use super::Outages;
@@ -94,7 +95,7 @@ pub(super) fn add_recorded(
         if let Some(until) = event.maintenance_until() {
             open.push(windows.len());
             windows.push((event.time..until, until == u64::MAX));
-        } else if event.cause_kind() == CauseKind::MaintenanceEnds
+        } else if event.facts.kind == CauseKind::MaintenanceEnds
             && let Some(first) = (0..open.len()).max_by_key(|&at| {
                 // The event does not name its window. Unless one has expired, ending the longest hides no page.
                 let end = windows[open[at]].0.end;

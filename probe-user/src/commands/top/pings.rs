@@ -1,6 +1,7 @@
 //! Adapts the monitor's answers to `heartprobe run HOST...`, whose user thinks of `ping`.
 
 use heartprobe_live::ranking::sort_by_rank;
+use heartprobe_verdicts::cause::CauseKind;
 use heartprobe_web::api::targets::{PingMark, TargetSummary};
 
 use super::{
@@ -8,8 +9,7 @@ use super::{
     chart::marks,
 };
 
-/// The end of a cause that names a key of the configuration, and the text that replaces it.
-const OVERDUE: &str = "its replies come after timeout";
+/// Replaces a cause that names a key of the configuration.
 pub const OVERDUE_ADVICE: &str = "too slow; raise the timeout with -i, up to 4s";
 
 /// Removes incidents, counts outages as loss, and words advice for the command line.
@@ -26,7 +26,7 @@ pub fn adapt(answer: &mut TopAnswer) {
     for target in answer.targets.targets.iter_mut().chain(opened) {
         target.paging = None;
         target.loss = loss_with_outages(target).or(target.loss);
-        if target.verdict.cause.contains(OVERDUE) {
+        if target.verdict.facts.kind == CauseKind::RepliesOverdue {
             OVERDUE_ADVICE.clone_into(&mut target.verdict.cause);
             // The row has room for either the times or the advice.
             (target.rtt_seconds, target.loss) = (None, None);

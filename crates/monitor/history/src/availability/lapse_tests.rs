@@ -12,7 +12,7 @@ use heartprobe_time::Moment;
 use heartprobe_verdicts::cause::Cause;
 
 use super::*;
-use crate::{HistoryBoard, record::DISCOVERED};
+use crate::HistoryBoard;
 
 const START: u64 = 1_767_225_600_000;
 
@@ -41,7 +41,7 @@ impl Trial {
             target: "a".into(),
         });
         let change = [self.state.replace(state), Some(state)];
-        let event = PastEvent::new(1, self.now, &host, change, cause.to_string());
+        let event = PastEvent::with_text(1, self.now, &host, change, cause.to_string());
         self.records.push(Record::Event(event));
         self.now += seconds * 1_000;
         self
@@ -184,7 +184,7 @@ fn discovered_host_keeps_its_time_to_boot() {
             state: None,
             ..Trial::new()
         };
-        let added = unlisted.then(State::Pending, &DISCOVERED, 0);
+        let added = unlisted.then(State::Pending, &Cause::Discovered, 0);
         added.unreachable(seconds).up(10).report()
     };
     assert_eq!(report(200), [0, 10, 0, 200]);

@@ -150,7 +150,7 @@ fn record(seconds: &[Truth], folder: &Path) -> Live {
                     group: "web".into(),
                     target: host.to_string().into(),
                 });
-                records.push(Record::Event(PastEvent::new(
+                records.push(Record::Event(PastEvent::with_text(
                     1,
                     time,
                     &subject,
@@ -412,7 +412,7 @@ fn causes_that_cut_hosts_off_are_recognised() {
         failures
             .iter()
             .chain(&others)
-            .all(|cause| crate::CauseKind::of(&cause.to_string()).is_cut_off())
+            .all(|cause| crate::legacy::facts(&cause.to_string()).kind.is_cut_off())
     );
     assert!(
         [
@@ -421,6 +421,6 @@ fn causes_that_cut_hosts_off_are_recognised() {
             Cause::TooFewHeard(1, 3)
         ]
         .iter()
-        .all(|cause| !crate::CauseKind::of(&cause.to_string()).is_cut_off())
+        .all(|cause| !crate::legacy::facts(&cause.to_string()).kind.is_cut_off())
     );
 }

@@ -131,7 +131,7 @@ impl Monitor {
                     target: host.to_string().into(),
                 });
                 self.last_id += 1;
-                let event = Record::Event(PastEvent::new(
+                let event = Record::Event(PastEvent::with_text(
                     self.last_id,
                     now,
                     &subject,

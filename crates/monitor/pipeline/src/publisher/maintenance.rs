@@ -48,7 +48,7 @@ impl MaintenanceEvents {
             publish(
                 live,
                 window,
-                &format!("maintenance has ended: {}", window.reason),
+                Cause::MaintenanceEnds(window.reason.as_str().into()),
             );
         }
         let uptime = self.started.elapsed();
@@ -64,11 +64,11 @@ impl MaintenanceEvents {
                 window.reason
             );
             if uptime >= CATCH_UP || window.since.elapsed().unwrap_or_default() <= uptime {
-                publish(
-                    live,
-                    window,
-                    &format!("maintenance begins, until {until}: {}", window.reason),
-                );
+                let end = window.until.duration_since(std::time::UNIX_EPOCH).ok();
+                let end = end.filter(|_| !window.is_until_up());
+                let end = end.map(|end| end.as_secs() * 1_000);
+                let text = format!("until {until}: {}", window.reason);
+                publish(live, window, Cause::MaintenanceBegins((end, text).into()));
             }
         }
     }
@@ -85,7 +85,7 @@ fn only_in<'a>(
         .filter(move |window| seen.insert(window.whole_id()))
 }
 
-fn publish(live: &Live, window: &MaintenanceWindow, text: &str) {
+fn publish(live: &Live, window: &MaintenanceWindow, cause: Cause) {
     let event = Event {
         sequence: 0,
         at: clock::monotonic(),
@@ -98,7 +98,7 @@ fn publish(live: &Live, window: &MaintenanceWindow, text: &str) {
         labels: Default::default(),
         from: None,
         to: None,
-        cause: Cause::Maintenance(text.into()),
+        cause,
         is_flapping: false,
         is_restated: false,
         address: None,

@@ -20,7 +20,7 @@ use heartprobe_rows::{
     targets::TargetCounts,
 };
 use heartprobe_verdicts::{
-    cause::Cause,
+    cause::{Cause, CauseFacts},
     session::{SessionMemory, SessionPolicy},
     verdict::State,
 };
@@ -241,6 +241,7 @@ async fn changes_are_known_even_if_the_monitor_was_killed_before_it_saved() {
             from: None,
             to: Some(to),
             cause: "".into(),
+            facts: CauseFacts::default(),
         };
         Record::Event(event).encode().unwrap()
     };

@@ -13,7 +13,7 @@ use heartprobe_history as history;
 use heartprobe_history::PastEvent;
 use heartprobe_http::problem::Problem;
 use heartprobe_live::incidents::report::rfc3339;
-use heartprobe_verdicts::verdict::State;
+use heartprobe_verdicts::{cause::CauseKind, verdict::State};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -48,7 +48,7 @@ pub struct EventPage {
     pub begins: Option<String>,
 }
 
-/// Adds the field `behind` to the events that have it, so that no client needs to read their causes.
+/// Adds the field `behind` to the events that have it.
 fn with_behind<S: serde::Serializer>(events: &[PastEvent], to: S) -> Result<S::Ok, S::Error> {
     #[derive(Serialize)]
     struct Listed<'a> {
@@ -59,8 +59,7 @@ fn with_behind<S: serde::Serializer>(events: &[PastEvent], to: S) -> Result<S::O
     }
     to.collect_seq(events.iter().map(|event| Listed {
         event,
-        behind: event.to == Some(State::Unknown)
-            && matches!(event.cause_kind(), history::CauseKind::Behind(_)),
+        behind: event.to == Some(State::Unknown) && event.facts.kind == CauseKind::Behind,
     }))
 }
 

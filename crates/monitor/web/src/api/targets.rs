@@ -16,7 +16,7 @@ use heartprobe_live::{
     snapshot::Snapshot,
     verdicts::Verdict,
 };
-use heartprobe_verdicts::cause::Cause;
+use heartprobe_verdicts::cause::{Cause, CauseFacts};
 use probe_common::index::{ServiceIndex, TargetIndex};
 use serde::{Deserialize, Serialize};
 
@@ -150,8 +150,11 @@ pub struct VerdictReport {
     pub since: String,
     /// The same as an age, s.
     pub age_seconds: f64,
-    /// Why.
+    /// Why, for people.
     pub cause: String,
+    /// Why, for programs.
+    #[serde(default)]
+    pub facts: CauseFacts,
 }
 
 /// Which targets are asked for.
@@ -197,6 +200,7 @@ impl VerdictReport {
             since: humantime::format_rfc3339_millis(since).to_string(),
             age_seconds: snapshot.age(verdict.since()).as_secs_f64(),
             cause: cause.to_string(),
+            facts: cause.facts(),
         }
     }
 }

@@ -22,10 +22,10 @@ export function showChanges(events) {
     );
 }
 
-function row({ time, group, target, service, from, to, cause, behind }) {
+function row({ time, group, target, service, from, to, cause, facts, behind }) {
     if (!group) {
         const hosts = element('a', { href: addressOf({ page: 'maintenance' }) }, target);
-        const cells = [hosts, cause.split(/[,:]/)[0], since({ since: time })];
+        const cells = [hosts, facts.kind === 'maintenance_ends' ? 'maintenance has ended' : 'maintenance begins', since({ since: time })];
         return element('tr', { title: cause }, ...cells.map((cell) => element('td', {}, cell)));
     }
     const name = element('a', { href: addressOf({ group, target }) }, service ? `${target} ${service}` : target);

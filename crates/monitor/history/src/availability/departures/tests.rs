@@ -13,7 +13,7 @@ use heartprobe_verdicts::{availability::Availability, cause::Cause, verdict::Sta
 use super::*;
 use crate::{
     HistoryBoard,
-    record::{DISCOVERED, PastEvent, Record},
+    record::{PastEvent, Record},
     roster::{self, Listing},
 };
 
@@ -48,13 +48,13 @@ fn downtime(hosts: &[&str], minutes: Range<u64>) -> [u64; 2] {
                 target: host.to_string().into(),
             });
             let mut record = |change, cause: &str| {
-                let event = PastEvent::new(1, time, &subject, change, cause.to_owned());
+                let event = PastEvent::with_text(1, time, &subject, change, cause.to_owned());
                 bytes.extend(Record::Event(event).encode().unwrap());
             };
             match [minute.saturating_sub(1), minute].map(|minute| state(host, minute)) {
                 [from, to] if from == to => {}
                 [None, to] => {
-                    record([None, Some(State::Pending)], DISCOVERED);
+                    record([None, Some(State::Pending)], &Cause::Discovered.to_string());
                     record([Some(State::Pending), to], "");
                 }
                 change => record(change, ""),
