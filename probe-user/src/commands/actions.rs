@@ -14,7 +14,7 @@ use heartprobe_actions::{
 };
 use heartprobe_config as config;
 use heartprobe_fleet::{Fleet, ServiceId, Target};
-use heartprobe_incidents::{Evidence, IncidentKind, Rule, Severity};
+use heartprobe_incidents::{Evidence, IncidentFacts, IncidentKind, Rule, Severity};
 use heartprobe_live::{events::Subject, incidents::report::IncidentReport};
 use heartprobe_os::{
     program::{refuse, runtime},
@@ -208,6 +208,7 @@ impl TestArgs {
             total: 1,
             wave: 0,
             tally: String::new(),
+            facts: IncidentFacts::default(),
             continued: false,
             rule: Rule::Deadline.name().to_owned(),
             reason: Rule::Deadline.explanation().to_owned(),

@@ -6,10 +6,7 @@ pub(super) mod summary;
 
 use std::{fmt, process::ExitCode};
 
-use heartprobe_incidents::{
-    IncidentKind,
-    text::{NAMELY, hosts},
-};
+use heartprobe_incidents::{IncidentKind, text::hosts};
 use heartprobe_live::incidents::report::IncidentReport;
 use heartprobe_os::program::refuse;
 use heartprobe_values::table::{Alignment, write_table};
@@ -174,7 +171,10 @@ fn cause(incident: &IncidentReport) -> String {
     if incident.until.is_some() || incident.is_of_restarts() || incident.summary.contains(cause) {
         return cause.clone();
     }
-    format!("at first: {}", cause.trim_start_matches(NAMELY))
+    format!(
+        "at first: {}",
+        incident.facts.named.as_ref().unwrap_or(cause)
+    )
 }
 
 fn table<const N: usize>(rows: &[[String; N]], has_more: bool) -> String {

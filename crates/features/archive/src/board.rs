@@ -154,6 +154,7 @@ fn finding((cluster, since): SilentCluster) -> Finding {
         labels: [].into(),
         targets: Vec::new(),
         is_explained: false,
+        facts: Default::default(),
     }
 }
 

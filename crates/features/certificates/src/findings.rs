@@ -88,6 +88,7 @@ fn finding(
                 .iter()
                 .all(|&target| view.condition(target) == HostCondition::Maintenance),
         targets,
+        facts: Default::default(),
     }
 }
 

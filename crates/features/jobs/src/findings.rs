@@ -1,7 +1,7 @@
 //! Finds the jobs that need an incident.
 
 use heartprobe_incident_types::{
-    Finding, FleetView, Headline, HostCondition, IncidentKind, IncidentScope,
+    Finding, FleetView, Headline, HostCondition, IncidentFacts, IncidentKind, IncidentScope,
 };
 
 use crate::{
@@ -37,6 +37,7 @@ pub(super) fn failing(board: &JobBoard, view: &dyn FleetView, time: u64) -> Vec<
             severity: job.severity,
             labels: job.all_labels(fleet, target),
             targets: Vec::new(),
+            facts: IncidentFacts::default(),
             is_explained: reading.record.is_in_maintenance(time)
                 || reading.record.awaits_output(time)
                 || hosts.into_iter().any(explains),

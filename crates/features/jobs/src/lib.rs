@@ -13,6 +13,7 @@ mod excuse;
 mod feature;
 mod findings;
 mod job;
+mod legacy;
 mod listener;
 mod maintenance;
 mod record;

@@ -193,9 +193,7 @@ impl JobRecord {
     /// Follows a schedule. A new rhythm counts from `now`.
     pub fn expect(&mut self, schedule: &JobSchedule, now: u64) {
         let rhythm = schedule.rhythm.to_string();
-        // Version 0.2.0 wrote this for a POSIX zone.
-        let known = self.rhythm.strip_suffix("local time)");
-        if self.rhythm != rhythm && !known.is_some_and(|cron| rhythm.starts_with(cron)) {
+        if self.rhythm != rhythm && !crate::legacy::is_same_rhythm(&self.rhythm, &rhythm) {
             (self.since, self.stepped) = (now, None);
         }
         self.rhythm = rhythm;

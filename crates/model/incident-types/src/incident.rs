@@ -8,10 +8,11 @@ use std::{
 };
 
 use heartprobe_fleet::TargetId;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::{
-    IncidentKind, IncidentScope, Measurement, Rule, Severity, Timing, release::or_default,
+    IncidentFacts, IncidentKind, IncidentScope, Lack, Measurement, Rule, Severity, Timing, legacy,
+    release::or_default,
 };
 
 /// How many members an incident names.
@@ -51,6 +52,7 @@ impl Pattern {
 
 /// The part of an incident that is fixed when it opens. The monitors of a cluster share it, so that their series are equal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct Headline {
     /// Unique, and safe in a URL.
     pub id: String,
@@ -103,20 +105,32 @@ pub struct Headline {
     /// Whether a follower opened it. It then yields to a twin that the leader may have sent.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_of_follower: bool,
+    /// What `cause` and `tally` say, as fields.
+    #[serde(default = "IncidentFacts::missing")]
+    pub facts: IncidentFacts,
+}
+
+impl Serialize for Headline {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        Self::serialize(self, to)
+    }
+}
+
+impl<'de> Deserialize<'de> for Headline {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        let mut headline = Self::deserialize(from)?;
+        if headline.facts.are_missing {
+            let (cause, is_of_group) = (headline.lasting_cause(), headline.short_group().is_some());
+            headline.facts = legacy::facts(headline.kind, cause, &headline.tally, is_of_group);
+        }
+        Ok(headline)
+    }
 }
 
 impl Headline {
-    /// Ends the cause of a group whose hosts were all healthy when they were removed. The mark is
-    /// a sentence, because older monitors pass a cause on, but would drop a new field.
-    pub const SCALED_TO_ZERO: &str = Self::SCALED_TO_ZERO_WORDINGS[0];
-
-    /// Every wording that a release has stored, the newest first. Add to them, and change none.
-    const SCALED_TO_ZERO_WORDINGS: [&str; 1] =
-        [" (all left healthy; set min_up: 0 if that is normal)"];
-
     /// Returns one that [`Locale::complete`](crate::text::Locale::complete) has yet to give an id.
     #[doc(hidden)]
-    pub const fn draft(
+    pub fn draft(
         kind: IncidentKind,
         scope: IncidentScope,
         severity: Severity,
@@ -145,6 +159,7 @@ impl Headline {
             down: 0,
             tally: String::new(),
             is_of_follower: false,
+            facts: IncidentFacts::default(),
         }
     }
 
@@ -204,8 +219,7 @@ impl Headline {
 
     /// Returns whether it reports a group without `min_up` whose hosts all left healthy.
     pub fn is_scaled_to_zero(&self) -> bool {
-        let is_marked = |wording: &&str| self.cause.ends_with(wording);
-        self.short_group().is_some() && Self::SCALED_TO_ZERO_WORDINGS.iter().any(is_marked)
+        self.facts.lack == Some(Lack::ScaledToZero)
     }
 
     /// Returns whether it is about one host.
@@ -259,6 +273,9 @@ pub struct Incident {
     /// For loss or delay in a scope of several sites: the affected ones, the worst first.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub worst_sites: String,
+    /// The first of them. After an older release, they are ranked anew.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub worst_site: String,
     /// How well `since` is known, for a symptom that takes minutes to notice.
     #[serde(
         default,
@@ -318,6 +335,7 @@ impl Incident {
             is_of_requests: false,
             has_dead_paths: false,
             worst_sites: String::new(),
+            worst_site: String::new(),
             onset: None,
             ending: None,
             evidence: Evidence::default(),

@@ -12,9 +12,10 @@
 mod churn;
 #[doc(hidden)]
 pub mod domains;
+mod facts;
 mod incident;
 mod kind;
-mod legacy;
+pub mod legacy;
 mod measurement;
 #[doc(hidden)]
 pub mod paging;
@@ -32,6 +33,7 @@ mod view;
 
 pub use self::{
     domains::Domains,
+    facts::{IncidentFacts, Lack, Owner},
     incident::{Evidence, Headline, Incident, LabelValues, Milestone, Pattern, Reference},
     kind::{IncidentKind, Severity},
     measurement::Measurement,

@@ -67,12 +67,6 @@ impl Headline {
             self.kind = IncidentKind::Job;
         }
     }
-
-    /// Returns whether the incident opened for a round-trip time far above the usual one, and not
-    /// for late replies or load. Released monitors store and announce that only in the cause.
-    pub fn is_slower_than_usual(&self) -> bool {
-        self.kind == IncidentKind::Slow && self.cause.contains(" ms, usually ")
-    }
 }
 
 /// Reads a value, or returns the default for a variant that a later release has added.

@@ -5,9 +5,6 @@ use probe_common::siphash::identity;
 
 use crate::{Headline, Incident, IncidentKind, IncidentScope, Measurement, Pattern, Timing};
 
-/// Begins the cause of an incident that names its hosts.
-#[doc(hidden)]
-pub const NAMELY: &str = "namely ";
 /// In a total, precedes the part of one owner. The shipped alert rules look for it.
 #[doc(hidden)]
 pub const INCLUDING: &str = ", including ";
@@ -192,8 +189,7 @@ impl Locale {
         // Hosts often join before Prometheus sends the first page, which still needs the total.
         let has_total = is_as_paged
             || incident.recovered.is_none() && (headline.count..headline.down).contains(&count);
-        let part = headline.tally.split_once(INCLUDING);
-        let owner = part.and_then(|(_, part)| Some(part.split_once(' ')?.1));
+        let owner = headline.facts.owner.as_ref();
         if let Some(owner) = owner.filter(|_| has_total) {
             let is_exact = is_as_paged || headline.down == headline.total;
             let bound = if is_exact { "" } else { "at least " };
@@ -267,9 +263,12 @@ fn current_cause(headline: &Headline, count: u32, has_total: bool) -> String {
     // Its first hosts no longer stand for an outage that has shrunk, or grown to most of its scope.
     let is_outdated =
         count < headline.count || count >= 2 * headline.count && 2 * count > headline.total;
-    match cause.strip_prefix(NAMELY) {
+    match &headline.facts.named {
         Some(_) if is_outdated => String::new(),
-        Some(names) if (1..count).contains(&headline.count) => format!("at first {names}"),
+        Some(names) if (1..count).contains(&headline.count) => match &*headline.tally {
+            tally if has_total && !tally.is_empty() => format!("at first {names}; {tally}"),
+            _ => format!("at first {names}"),
+        },
         _ => cause.to_owned(),
     }
 }
@@ -370,6 +369,7 @@ mod tests {
             count: sizes[0],
             cause: format!("{cause}{tally}"),
             tally: tally.to_owned(),
+            facts: crate::legacy::facts(IncidentKind::Down, cause, tally, false),
             ..Headline::draft(IncidentKind::Down, scope, Severity::Critical, 0, 0)
         }));
         for &affected in sizes {

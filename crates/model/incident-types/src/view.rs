@@ -6,7 +6,9 @@ use heartprobe_fleet::Fleet;
 use heartprobe_verdicts::cause::Cause;
 use probe_common::index::TargetIndex;
 
-use crate::{Domains, Edge, IncidentKind, Measurement, MeshFindings, Severity, Timing};
+use crate::{
+    Domains, Edge, IncidentFacts, IncidentKind, Measurement, MeshFindings, Severity, Timing,
+};
 
 /// The whole fleet at one moment.
 pub trait FleetView {
@@ -217,6 +219,8 @@ pub struct Finding {
     pub targets: Vec<TargetIndex>,
     /// Whether its host is down or in maintenance. Then no incident opens, but an open one stays.
     pub is_explained: bool,
+    /// What `summary` says, as fields.
+    pub facts: IncidentFacts,
 }
 
 impl Finding {
@@ -237,6 +241,7 @@ impl Finding {
             labels: BTreeMap::new(),
             targets: Vec::new(),
             is_explained: false,
+            facts: IncidentFacts::default(),
         }
     }
 }

@@ -12,7 +12,7 @@ mod tracker;
 
 pub use heartprobe_incident_types::*;
 
-pub use self::tracker::{Changes, Lack, Role, SavedIncidents, Step, Tracker};
+pub use self::tracker::{Changes, Role, SavedIncidents, Step, Tracker};
 
 #[cfg(test)]
 mod tests;

@@ -50,7 +50,6 @@ use self::{
     values::{Clock, START},
 };
 pub use self::{
-    due::shortages::Lack,
     saved::SavedIncidents,
     values::{Changes, Role, Step},
 };

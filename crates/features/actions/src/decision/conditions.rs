@@ -190,7 +190,8 @@ fn has_new_symptom(old: &Headline, new: &Headline) -> bool {
     if old.pattern != Pattern::Outage && new.pattern != old.pattern {
         true
     } else if new.short_group().is_some() {
-        Lack::stated_by(new) < Lack::stated_by(old)
+        let lack = |headline: &Headline| headline.facts.lack.unwrap_or(Lack::TooFew);
+        lack(new) < lack(old)
     } else if old.kind.is_of_services() && new.kind.is_of_services() {
         // Hosts also pass on when a further service dies.
         new.rule != Rule::StillDown && (new.service.is_none() || new.service != old.service)

@@ -420,12 +420,12 @@ mod tests {
 
     #[test]
     fn group_that_scales_to_zero_starts_a_pager_but_no_failover() {
-        use heartprobe_incidents::{Headline, IncidentScope, Rule};
+        use heartprobe_incidents::{Headline, IncidentScope, Lack, Rule};
 
-        for (hint, group, commands) in [
-            ("", Some("web"), 1),
-            (Headline::SCALED_TO_ZERO, Some("web"), 0),
-            (Headline::SCALED_TO_ZERO, None, 1),
+        for (lack, group, commands) in [
+            (Lack::NoneWorking, Some("web"), 1),
+            (Lack::ScaledToZero, Some("web"), 0),
+            (Lack::ScaledToZero, None, 1),
         ] {
             let (mut trial, mut page) = (Trial::new(), incident("a"));
             trial.rule.scope.groups.extend(group.map(Box::from));
@@ -433,9 +433,9 @@ mod tests {
                 scope: IncidentScope::Labels([("group".into(), "web".into())].into()),
                 rule: Rule::NoneUp,
                 total: 0,
-                cause: format!("no host is listed{hint}"),
                 ..page.headline
             };
+            page.headline.facts.lack = Some(lack);
             trial.board.publish(vec![page.into()], Vec::new());
             assert_eq!(trial.run(30).len(), commands);
         }

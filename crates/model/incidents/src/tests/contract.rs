@@ -141,6 +141,10 @@ impl History {
                 role,
                 peers: &peers,
             });
+            for opened in &changes.opened {
+                let passed_on = super::release::passed_on_by_older_release(&opened.headline);
+                assert_eq!(passed_on, opened.headline, "words and facts differ");
+            }
             for own in changes.opened.iter().chain(&changes.ended) {
                 let (
                     Headline {

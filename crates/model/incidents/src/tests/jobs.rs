@@ -81,6 +81,7 @@ fn step(
         labels: [].into(),
         targets: Vec::new(),
         is_explained,
+        facts: IncidentFacts::default(),
     });
     step_with(tracker, second, role, failing.into_iter().collect(), peers)
 }
@@ -238,6 +239,7 @@ fn dumps(count: u64) -> Vec<Finding> {
         .into(),
         targets: Vec::new(),
         is_explained: false,
+        facts: IncidentFacts::default(),
     };
     (0..count).map(job).collect()
 }
@@ -323,6 +325,7 @@ fn certificate(severity: Severity, targets: u32) -> Vec<Finding> {
         labels: [].into(),
         targets: (0..targets).map(TargetIndex).collect(),
         is_explained: false,
+        facts: IncidentFacts::default(),
     }]
 }
 

@@ -90,15 +90,35 @@ fn saved_incidents_hide_newer_kinds_and_lose_only_unknown_ones() {
     }
 }
 
+/// Returns a headline as it returns from a monitor of a release without facts.
+pub fn passed_on_by_older_release(headline: &Headline) -> Headline {
+    let mut stored = json!(headline);
+    stored.as_object_mut().unwrap().remove("facts");
+    serde_json::from_value(stored).unwrap()
+}
+
 #[test]
 fn unusual_delay_is_recognised() {
     let mut slow = headline(IncidentKind::Slow);
     slow.cause = "answers late, after 900 ms".into();
-    assert!(!slow.is_slower_than_usual());
+    assert!(!passed_on_by_older_release(&slow).facts.slower_than_usual);
     slow.cause = Measurement::Slow {
         micros: 9_000,
         usual_micros: 300,
     }
     .to_string();
-    assert!(slow.is_slower_than_usual());
+    assert!(passed_on_by_older_release(&slow).facts.slower_than_usual);
+}
+
+#[test]
+fn words_are_read_only_if_the_facts_are_missing() {
+    let mut page = headline(IncidentKind::Down);
+    (page.scope, page.rule) = (IncidentScope::label("group", "web"), crate::Rule::NoneUp);
+    page.cause = "no host is listed (all left healthy; set min_up: 0 if that is normal)".into();
+    page.facts.lack = Some(crate::Lack::NoneWorking);
+    assert_eq!(
+        serde_json::from_value::<Headline>(json!(page)).unwrap(),
+        page
+    );
+    assert!(passed_on_by_older_release(&page).is_scaled_to_zero());
 }

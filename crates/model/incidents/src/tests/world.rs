@@ -410,6 +410,8 @@ impl World {
             );
         }
         for opened in changes.opened {
+            let passed_on = super::release::passed_on_by_older_release(&opened.headline);
+            assert_eq!(passed_on, opened.headline, "words and facts differ");
             if !self
                 .pages
                 .iter()

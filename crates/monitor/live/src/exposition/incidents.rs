@@ -94,7 +94,7 @@ pub(super) fn write_reported(
     text.family(name, "gauge", "The current time, for each open incident.");
     let headlines = incidents.iter().map(|incident| &incident.headline);
     for headline in headlines.filter(|headline| headline.ended.is_none()) {
-        let is_latency = headline.is_slower_than_usual();
+        let is_latency = headline.facts.slower_than_usual;
         let labels = [
             ("id", &*headline.id),
             ("kind", headline.kind.name()),

@@ -61,7 +61,7 @@ fn open_incident_is_reported_with_the_identity_and_time_of_its_working_monitor()
     let sample = sample();
     let [mut slow, mut ended] = ["slow", "ended"].map(incident);
     slow.headline.kind = heartprobe_incident_types::IncidentKind::Slow;
-    slow.headline.cause = "48 ms, usually 9 ms".to_owned();
+    slow.headline.facts.slower_than_usual = true;
     ended.headline.ended = Some(clock::unix_millis());
     sample
         .live

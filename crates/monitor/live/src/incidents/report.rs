@@ -6,12 +6,14 @@ use std::{
 };
 
 use heartprobe_incident_types::{
-    Evidence, Incident, IncidentKind, MeshScope, Pattern, Reference, Rule, Severity, Timing,
+    Evidence, Incident, IncidentFacts, IncidentKind, MeshScope, Pattern, Reference, Rule, Severity,
+    Timing, legacy,
 };
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// An incident.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct IncidentReport {
     /// The same on all monitors of a cluster.
     pub id: String,
@@ -49,6 +51,9 @@ pub struct IncidentReport {
     /// The total at the moment of the page, such as `now 70 of 741 down`; may be empty.
     #[serde(default)]
     pub tally: String,
+    /// What `cause` and `tally` say, as fields.
+    #[serde(default = "IncidentFacts::missing")]
+    pub facts: IncidentFacts,
     /// How bad it is or last was, such as `loses 30 % of pings`, for kinds that have a measure.
     #[serde(default)]
     pub measurement: Option<String>,
@@ -80,9 +85,28 @@ pub struct IncidentReport {
     pub mesh: Option<[String; 2]>,
 }
 
+impl Serialize for IncidentReport {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        Self::serialize(self, to)
+    }
+}
+
+impl<'de> Deserialize<'de> for IncidentReport {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        let mut report = Self::deserialize(from)?;
+        if report.facts.are_missing {
+            let is_of_group = report.kind == IncidentKind::Down && report.is_without_hosts();
+            report.facts = legacy::facts(report.kind, &report.cause, &report.tally, is_of_group);
+            let withdrawn = legacy::withdrawn(&report.summary).unwrap_or_default();
+            report.withdrawn = report.withdrawn.max(withdrawn);
+        }
+        Ok(report)
+    }
+}
+
 impl IncidentReport {
     /// Returns whether it is over because hosts have recovered. Stragglers are in `successors`.
-    pub fn has_recovered(&self) -> bool {
+    pub const fn has_recovered(&self) -> bool {
         self.until.is_some() && !self.has_withdrawn() && !self.continued
     }
 
@@ -113,10 +137,9 @@ impl IncidentReport {
         self.rule == Rule::Restarts.name()
     }
 
-    /// Returns whether hosts left the incident without a recovery. Monitors up to 0.3.0 say that
-    /// only in the summary.
-    pub fn has_withdrawn(&self) -> bool {
-        self.withdrawn > 0 || self.summary.contains(" not recovered, but in maintenance")
+    /// Returns whether hosts left the incident without a recovery.
+    pub const fn has_withdrawn(&self) -> bool {
+        self.withdrawn > 0
     }
 }
 
@@ -151,6 +174,7 @@ impl From<&Incident> for IncidentReport {
             summary: incident.summary.clone(),
             cause: headline.lasting_cause().to_owned(),
             tally: headline.tally.clone(),
+            facts: headline.facts.clone(),
             measurement: incident
                 .measurement
                 .map(|measured| measured.text(incident.is_of_requests)),

@@ -52,16 +52,16 @@ pub fn findings(live: &Live, metrics: &MonitorMetrics, now: Moment, time: u64) -
     let open = incidents.open.iter().map(|incident| &incident.headline);
     let open = open
         .filter(|headline| headline.kind == IncidentKind::Unwatched)
-        .filter_map(|headline| Some((headline.scope.finding()?, &*headline.cause)));
+        .filter_map(|headline| Some((headline.scope.finding()?, headline)));
     let by_id = tickets::by_incident(&all, &open.collect());
     let findings = by_id.into_iter().filter_map(|(id, mut faults)| {
         faults.sort_by_key(|fault| (!fault.is_due, &fault.text));
         let summary = first_of(faults.iter().map(|fault| fault.text.clone()))?;
         let since = began(time, faults[0].allowance());
-        Some(Finding {
-            is_explained: !faults[0].is_due,
-            ..Finding::unwatched(&id, Severity::Warning, summary, since)
-        })
+        let mut finding = Finding::unwatched(&id, Severity::Warning, summary, since);
+        finding.is_explained = !faults[0].is_due;
+        finding.facts.subject = faults[0].subject.as_ref().map(|subject| subject.id.clone());
+        Some(finding)
     });
     findings.collect()
 }

@@ -3,18 +3,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use heartprobe_cluster::faults::Fault;
+use heartprobe_incidents::{Headline, legacy};
 
 /// One broken inventory can affect every group. Beyond this many, its faults share an incident.
 const MAX_PER_CAUSE: usize = 20;
 
-/// Groups faults by the id of their incident. `open` has the first text of each open one, by id.
+/// Groups faults by the id of their incident. `open` has the open ones by id.
 ///
 /// The first incident of a cause has the plain cause as its id, which users may route by. Further
 /// ones have `CAUSE/SUBJECT`. The open incidents are the only memory, so a restart or a new leader
 /// changes no id.
 pub(super) fn by_incident<'a>(
     faults: &'a [Fault],
-    open: &BTreeMap<&str, &str>,
+    open: &BTreeMap<&str, &Headline>,
 ) -> BTreeMap<String, Vec<&'a Fault>> {
     let mut by_subject: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for fault in faults {
@@ -33,7 +34,10 @@ pub(super) fn by_incident<'a>(
         let own = format!("{cause}/{}", subject.id);
         let is_due = faults.iter().any(|fault| fault.is_due);
         let is_first = match open.get(&**cause) {
-            Some(text) => text.contains(&subject.title),
+            Some(first) => match &first.facts.subject {
+                Some(id) => *id == subject.id,
+                None => legacy::has_title(first, &subject.title),
+            },
             None => is_due && !taken.contains(cause),
         };
         let count = taken.iter().filter(|id| id.starts_with(&**cause)).count();
@@ -72,7 +76,14 @@ mod tests {
 
     fn assign(groups: &[&str], open: &[(&str, &str)]) -> Vec<String> {
         let faults: Vec<_> = groups.iter().map(fault).collect();
-        let all = by_incident(&faults, &open.iter().copied().collect()).into_iter();
+        let open = open.iter().map(|&(id, text)| {
+            let mut headline = heartprobe_live::testing::incident(id).headline;
+            text.clone_into(&mut headline.cause);
+            (id, headline)
+        });
+        let open: Vec<_> = open.collect();
+        let open = open.iter().map(|(id, headline)| (*id, headline));
+        let all = by_incident(&faults, &open.collect()).into_iter();
         all.map(|(id, faults)| format!("{id} {}", faults[0].text))
             .collect()
     }
@@ -85,6 +96,18 @@ mod tests {
         assert_eq!(assign(&["web", "db"], &[web]), ["empty web", "empty/db db"]);
         assert_eq!(assign(&["db"], &[web]), ["empty/db db"]);
         assert_eq!(assign(&["db"], &[("empty/db", "")]), ["empty/db db"]);
+    }
+
+    #[test]
+    fn incident_keeps_its_group_whatever_its_text() {
+        let mut first = heartprobe_live::testing::incident("a").headline;
+        first.facts.subject = Some("web".to_owned());
+        let faults = ["db", "web"].map(fault);
+        let all = by_incident(&faults, &[("empty", &first)].into());
+        assert_eq!(
+            (&*all["empty"][0].text, &*all["empty/db"][0].text),
+            ("web", "db")
+        );
     }
 
     #[test]

@@ -13,7 +13,7 @@ use super::{
     waiting::Need,
 };
 use crate::{
-    Headline, Rule, text,
+    Lack, Rule, text,
     tracker::{
         thresholds::{
             GROUP_GATHER, MAX_NAMES, MAX_SKEW, MAX_SUCCESSORS, MAX_VERDICT_WAIT, NONE_UP,
@@ -22,37 +22,17 @@ use crate::{
     },
 };
 
-/// What a page says about its groups, the worst first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Lack {
-    /// No host works.
-    NoneWorking,
-    /// Some hosts work, but fewer than `min_up`.
-    TooFew,
-    /// All hosts left healthy. Such a page starts no command with `groups` or `labels`.
-    ScaledToZero,
-}
+/// Ends the cause of a group whose hosts were all healthy when they were removed.
+const SCALED_TO_ZERO: &str = " (all left healthy; set min_up: 0 if that is normal)";
 
-impl Lack {
-    pub(crate) fn of(short: &[&Shortage], has_left_healthy: bool) -> Self {
-        if has_left_healthy {
-            Self::ScaledToZero
-        } else if short.iter().all(|own| own.working == 0) {
-            Self::NoneWorking
-        } else {
-            Self::TooFew
-        }
-    }
-
-    /// Reads the words of `describe`, which are all that release 0.5.0 stores and passes on.
-    pub fn stated_by(headline: &Headline) -> Self {
-        if headline.is_scaled_to_zero() {
-            Self::ScaledToZero
-        } else if headline.cause.starts_with("no host") || headline.cause.starts_with("0 of") {
-            Self::NoneWorking
-        } else {
-            Self::TooFew
-        }
+/// Returns what a page about these groups says.
+pub fn lack(short: &[&Shortage], has_left_healthy: bool) -> Lack {
+    if has_left_healthy {
+        Lack::ScaledToZero
+    } else if short.iter().all(|shortage| shortage.working == 0) {
+        Lack::NoneWorking
+    } else {
+        Lack::TooFew
     }
 }
 
@@ -67,7 +47,7 @@ pub fn describe(
         short[0],
         short.iter().map(|own| census[own.domain].listed()).sum(),
     );
-    let state = match Lack::of(short, false) {
+    let state = match lack(short, false) {
         _ if listed == 0 => "no host is listed",
         _ if is_lone => &format!(
             "{} of {} working",
@@ -78,11 +58,7 @@ pub fn describe(
         _ => "no host works",
     };
     let names = short.iter().map(|own| own.group.name.to_string());
-    let advice = if has_left_healthy {
-        Headline::SCALED_TO_ZERO
-    } else {
-        ""
-    };
+    let advice = if has_left_healthy { SCALED_TO_ZERO } else { "" };
     match first.group.min_up {
         _ if !is_lone => format!("{state} in {}{advice}", text::names(names, MAX_NAMES)),
         Some(min) => format!("{state}, but min_up is {}", text::number(min.hosts)),
@@ -207,7 +183,7 @@ fn unreported<'a>(
         {
             continue;
         }
-        let lack = Lack::stated_by(open.headline());
+        let lack = open.headline().facts.lack.unwrap_or(Lack::TooFew);
         let still_holds = |own: &&Shortage| match lack {
             // The group may have regained a few hosts since, and lost them again.
             Lack::NoneWorking => age_of_later_loss(facts, own).is_none_or(|age| {

@@ -11,7 +11,8 @@ use probe_common::index::TargetIndex;
 
 use super::parents;
 use crate::{
-    Headline, IncidentKind, IncidentScope, Pattern, Rule, ServiceFault, Severity, text,
+    Headline, IncidentFacts, IncidentKind, IncidentScope, Lack, Measurement, Owner, Pattern, Rule,
+    ServiceFault, Severity, text,
     tracker::{
         due::{facts::Facts, standing::Standing},
         thresholds::MAX_NAMES,
@@ -81,8 +82,17 @@ pub fn headline(facts: &Facts<'_>, decision: &Decision) -> Headline {
             .clone()
             .map(|service| ("service".to_owned(), service)),
     );
-    let cause = pattern.ticket().map(str::to_owned);
-    let cause = cause.or_else(|| measured.map(|measured| measured.to_string()));
+    let (cause, stated) = match (pattern.ticket(), measured) {
+        (Some(ticket), _) => (ticket.to_owned(), IncidentFacts::default()),
+        (None, Some(measured)) => {
+            let stated = IncidentFacts {
+                slower_than_usual: matches!(measured, Measurement::Slow { .. }),
+                ..IncidentFacts::default()
+            };
+            (measured.to_string(), stated)
+        }
+        (None, None) => full_cause(facts, decision, total),
+    };
     let symptoms = hosts.iter().filter_map(|&host| facts.clocks.symptom(host));
     let times = symptoms
         .map(|own| own.since)
@@ -91,7 +101,8 @@ pub fn headline(facts: &Facts<'_>, decision: &Decision) -> Headline {
         service,
         total,
         count,
-        cause: cause.unwrap_or_else(|| full_cause(facts, decision, total)),
+        cause,
+        facts: stated,
         labels,
         pattern,
         rule: *rule,
@@ -144,18 +155,56 @@ fn replaced(facts: &Facts<'_>, decision: &Decision) -> u32 {
     new.take(decision.removed.len()).count() as u32
 }
 
-fn full_cause(facts: &Facts<'_>, decision: &Decision, total: u32) -> String {
-    let cause = cause_with_services(facts, decision, total);
-    if cause.contains(Cause::WRONG_KEY) || !most_have(facts, &decision.hosts, Cause::has_wrong_key)
-    {
-        return cause;
-    }
-    let separator = if cause.is_empty() { "" } else { "; " };
-    format!("{cause}{separator}{}", Cause::WRONG_KEY)
+/// How the cause of an incident begins.
+enum Explanation {
+    /// With the cause of the verdict on its only host.
+    Verdict(Cause),
+    /// With the names of its first hosts.
+    Names(String),
+    /// With the news that its group has no working host.
+    NoneUp,
+    /// With other words, or none.
+    Other(String),
 }
 
-fn cause_with_services(facts: &Facts<'_>, decision: &Decision, total: u32) -> String {
-    let cause = cause(facts, decision, total).unwrap_or_default();
+impl Explanation {
+    fn into_text(self) -> String {
+        match self {
+            Self::Verdict(cause) => cause.to_string(),
+            Self::NoneUp => "no host of the group has been up for five minutes".to_owned(),
+            Self::Names(text) | Self::Other(text) => text,
+        }
+    }
+}
+
+fn full_cause(facts: &Facts<'_>, decision: &Decision, total: u32) -> (String, IncidentFacts) {
+    let (first, dead) = cause_with_services(facts, decision, total);
+    let is_named = matches!(first, Explanation::Names(_));
+    let lack = matches!(first, Explanation::NoneUp).then_some(Lack::NoneWorking);
+    let has_key = matches!(&first, Explanation::Verdict(cause) if cause.has_wrong_key());
+    let adds_key = !has_key && most_have(facts, &decision.hosts, Cause::has_wrong_key);
+    let first = Some(first.into_text()).filter(|text| !text.is_empty());
+    let key = adds_key.then(|| Cause::WRONG_KEY.to_owned());
+    let parts: Vec<_> = [first, dead, key].into_iter().flatten().collect();
+    let text = parts.join("; ");
+    let stated = IncidentFacts {
+        lack,
+        wrong_key: has_key || adds_key,
+        named: is_named.then(|| text.clone()),
+        ..IncidentFacts::default()
+    };
+    let lead = if is_named { "namely " } else { "" };
+    (format!("{lead}{text}"), stated)
+}
+
+/// Returns the beginning of the cause, and the dead services that it does not name.
+fn cause_with_services(
+    facts: &Facts<'_>,
+    decision: &Decision,
+    total: u32,
+) -> (Explanation, Option<String>) {
+    let nothing = || Explanation::Other(String::new());
+    let cause = cause(facts, decision, total).unwrap_or_else(nothing);
     let owed = decision
         .hosts
         .iter()
@@ -163,30 +212,18 @@ fn cause_with_services(facts: &Facts<'_>, decision: &Decision, total: u32) -> St
     let mut owed: BTreeSet<_> = owed.collect();
     let has_probe = owed.remove(ServiceFault::PROBE);
     // The verdict on a host may begin with a service that had its own page.
-    let is_named_first = |name: &&str| {
-        let causes = decision
-            .hosts
-            .iter()
-            .map(|&host| facts.step.view.cause(host));
-        causes
-            .flatten()
-            .any(|cause| cause.dead_service() == Some(name))
-    };
+    let is_named_first = |name: &&str| matches!(&cause, Explanation::Verdict(cause) if cause.dead_service() == Some(name));
     let is_telling =
         !decision.is_single() || has_probe || owed.len() == 1 && owed.iter().all(is_named_first);
     if owed.is_empty() || is_telling && decision.topic.service.is_some() {
-        return cause;
+        return (cause, None);
     }
     let verb = if owed.len() == 1 { "is" } else { "are" };
     let dead = format!(
         "{} {verb} dead",
         text::names(owed.into_iter().map(str::to_owned), MAX_NAMES)
     );
-    if is_telling && !cause.is_empty() {
-        format!("{cause}; {dead}")
-    } else {
-        dead
-    }
+    (if is_telling { cause } else { nothing() }, Some(dead))
 }
 
 /// Returns whether most of these hosts are down only because their replies are too slow.
@@ -206,7 +243,7 @@ fn most_have(facts: &Facts<'_>, hosts: &[TargetIndex], test: fn(&Cause) -> bool)
     2 * causes.filter(test).count() > sample.len()
 }
 
-fn cause(facts: &Facts<'_>, decision: &Decision, total: u32) -> Option<String> {
+fn cause(facts: &Facts<'_>, decision: &Decision, total: u32) -> Option<Explanation> {
     // A cause is written once, so it must stay true if the replies stop altogether.
     const OVERDUE: &str = "replies came after the timeout at first";
     let Decision { topic, hosts, .. } = decision;
@@ -214,7 +251,7 @@ fn cause(facts: &Facts<'_>, decision: &Decision, total: u32) -> Option<String> {
     let is_overdue = topic.kind == IncidentKind::Down
         && reply_too_late(facts, parent.as_ref().map_or(hosts, std::slice::from_ref));
     let parent = parent.and_then(|own| facts.fleet.target(own));
-    Some(match (&decision.scope, decision.rule, parent) {
+    let text = match (&decision.scope, decision.rule, parent) {
         (IncidentScope::Other, ..) => format!("newest: {}", names(facts, decision)),
         (.., Some(parent)) if is_overdue => format!("behind {}; its {OVERDUE}", parent.label()),
         (.., Some(parent)) => format!("behind {}", parent.label()),
@@ -223,15 +260,16 @@ fn cause(facts: &Facts<'_>, decision: &Decision, total: u32) -> Option<String> {
             // With the other kinds the verdict is `up`, and its cause says nothing.
             let is_telling = topic.kind.is_outage() || topic.kind == IncidentKind::Slow;
             let cause = facts.step.view.cause(facts.fleet.find(id)?);
-            cause.filter(|_| is_telling)?.to_string()
+            return cause.filter(|_| is_telling).map(Explanation::Verdict);
         }
-        (_, Rule::NoneUp, _) => "no host of the group has been up for five minutes".to_owned(),
-        _ if !decision.removed.is_empty() => format!(
-            "{}{}; {} removed from the inventory while down",
-            text::NAMELY,
-            names(facts, decision),
-            text::number(decision.removed.len() as u32)
-        ),
+        (_, Rule::NoneUp, _) => return Some(Explanation::NoneUp),
+        _ if !decision.removed.is_empty() => {
+            return Some(Explanation::Names(format!(
+                "{}; {} removed from the inventory while down",
+                names(facts, decision),
+                text::number(decision.removed.len() as u32)
+            )));
+        }
         _ if topic.kind == IncidentKind::Down
             && !is_overdue
             && (hosts.iter()).all(|&host| facts.clocks.history(host).is_new()) =>
@@ -246,13 +284,16 @@ fn cause(facts: &Facts<'_>, decision: &Decision, total: u32) -> Option<String> {
             let (count, total) = (hosts.len(), total as usize);
             let is_part = 2 * count < total || count <= MAX_NAMES && count < total;
             let names = (topic.kind.is_outage() && is_part).then(|| names(facts, decision));
-            match names.map(|names| format!("{}{names}", text::NAMELY)) {
-                Some(names) if is_overdue => format!("{names}; {OVERDUE}"),
-                None if is_overdue => OVERDUE.to_owned(),
-                names => names?,
-            }
+            return match names {
+                Some(names) if is_overdue => {
+                    Some(Explanation::Names(format!("{names}; {OVERDUE}")))
+                }
+                None if is_overdue => Some(Explanation::Other(OVERDUE.to_owned())),
+                names => names.map(Explanation::Names),
+            };
         }
-    })
+    };
+    Some(Explanation::Other(text))
 }
 
 /// Names the hosts that are news, and among them first those whose wait ends first. With equal
@@ -349,16 +390,17 @@ pub fn add_total(facts: &Facts<'_>, draft: &mut Headline, own: &Decision, whole:
                 && draft.total > 0
                 && (removed > 0 || whole.hosts.iter().any(|&host| !has(&own.hosts, host)))
             {
-                let owner = draft.labels.get(label).map_or_else(
-                    || format!("without {label}"),
-                    |owner| format!("with {label}={owner}"),
-                );
+                let owner = Owner {
+                    label: label.clone(),
+                    value: draft.labels.get(label).cloned(),
+                };
                 draft.tally = format!(
                     "{}{}{} {owner}",
                     draft.tally,
                     text::INCLUDING,
                     number(draft.count)
                 );
+                draft.facts.owner = Some(owner);
             }
         }
     }

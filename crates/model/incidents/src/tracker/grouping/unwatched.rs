@@ -64,6 +64,7 @@ pub fn place(facts: &Facts<'_>, mut own: Decision, whole: &Decision) -> (Placeme
         .obstacle(own.hosts[0])
         .map(|text| format!(": {text}"))
         .unwrap_or_default();
+    draft.facts = crate::IncidentFacts::default();
     draft.cause = format!(
         "{} {cause}{obstacle}; {}",
         location(facts, &own.hosts, &whole.hosts),

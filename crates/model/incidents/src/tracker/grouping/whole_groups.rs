@@ -10,12 +10,12 @@ use probe_common::index::TargetIndex;
 
 use super::{Placement, limit};
 use crate::{
-    Headline, IncidentKind, IncidentScope, Rule,
+    Headline, IncidentFacts, IncidentKind, IncidentScope, Rule,
     tracker::{
         due::{
             facts::Facts,
             groups::{self, Shortage},
-            shortages::{self, Lack},
+            shortages,
         },
         thresholds::NONE_UP,
         values::{
@@ -46,7 +46,7 @@ pub fn decide(facts: &Facts<'_>, short: &[&Shortage]) -> Vec<Decision> {
         let hosts = &listed[&Some(own.domain)];
         let has_left_healthy = has_left_healthy(facts, own, hosts, &failures);
         let (lack, recipients) = (
-            Lack::of(&[own], has_left_healthy),
+            shortages::lack(&[own], has_left_healthy),
             recipients(facts, own, hosts),
         );
         let audience = |to: &Recipient| (lack, to.severity, to.owner.clone());
@@ -155,7 +155,7 @@ pub fn place(facts: &Facts<'_>, mut own: Decision, has_room: bool) -> (Placement
     let previous = earlier.clone().rfind(|open| {
         !has_room
             && open.headline().severity == first.severity
-            && Lack::stated_by(open.headline()) == Lack::stated_by(&first)
+            && open.headline().facts.lack == first.facts.lack
     });
     if let Some(previous) = previous {
         for short in facts.groups.failing_in(previous) {
@@ -207,6 +207,10 @@ fn headline(facts: &Facts<'_>, groups: &[ShortGroup], has_room: bool) -> Headlin
     let is_elastic = short.iter().all(|own| own.group.min_up.is_some());
     Headline {
         cause: shortages::describe(facts.census, &short, is_lone, first.has_left_healthy),
+        facts: IncidentFacts {
+            lack: Some(shortages::lack(&short, first.has_left_healthy)),
+            ..IncidentFacts::default()
+        },
         labels,
         rule: if is_elastic {
             Rule::MinUp

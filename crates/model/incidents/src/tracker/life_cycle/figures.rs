@@ -28,6 +28,7 @@ pub fn measure(step: &Step<'_>, open: &mut OpenIncident) {
         let is_waiting = (open.hosts()).any(|(_, own)| own.is_affected && own.claim.is_leaving());
         if open.recovered.is_some() && !is_waiting && !open.incident.worst_sites.is_empty() {
             open.edit().worst_sites.clear();
+            open.edit().worst_site.clear();
         }
         return;
     }
@@ -134,14 +135,11 @@ pub fn name_worst(step: &Step<'_>, open: &mut OpenIncident, members: &[TargetInd
         return;
     };
     // Each new sentence is a new series, so noise must not reorder the sites.
-    let shown = &open.incident.worst_sites;
     let is_still_worst = |(harm, name): &(Reverse<u64>, String)| {
-        4 * harm.0 >= 3 * worst
-            && shown
-                .strip_prefix(name)
-                .is_some_and(|rest| rest.is_empty() || rest.starts_with([',', ' ']))
+        4 * harm.0 >= 3 * worst && *name == open.incident.worst_site
     };
     if open.is_changed || !ranked.iter().any(is_still_worst) {
+        open.edit().worst_site.clone_from(&ranked[0].1);
         open.edit().worst_sites = text::names(ranked.into_iter().map(|own| own.1), MAX_NAMES);
     }
 }

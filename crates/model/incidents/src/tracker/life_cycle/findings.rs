@@ -305,6 +305,7 @@ impl<'b> Intake<'_, 'b> {
                 let at = self.ledger.create(Headline {
                     total: finding.targets.len().max(1) as u32,
                     cause: finding.summary.clone(),
+                    facts: finding.facts.clone(),
                     ..draft
                 });
                 self.join(at, &[finding]);

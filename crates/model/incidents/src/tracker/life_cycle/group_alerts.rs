@@ -13,7 +13,7 @@ use crate::{
         due::{
             census::Census,
             groups::{self, Groups, Shortage},
-            shortages::{self, Lack},
+            shortages,
         },
         values::{SEVERAL_GROUPS, Status, Step, Subject},
     },
@@ -63,10 +63,10 @@ fn named<'a>(
                 !own.is_announced
                     && groups.since(&own.group.name) <= headline.opened
                     && headline.labels.iter().all(agrees)
-                    && Lack::of(
+                    && Some(shortages::lack(
                         &[own],
                         headline.is_scaled_to_zero() && own.group.min_up.is_none(),
-                    ) == Lack::stated_by(headline)
+                    )) == headline.facts.lack
             };
             return groups.short.values().filter(fits).collect();
         }

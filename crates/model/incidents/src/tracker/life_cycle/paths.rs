@@ -316,6 +316,8 @@ fn describe(path: &BrokenPath, step: &Step<'_>) -> Option<Incident> {
     }
     let headline = &mut incident.headline;
     headline.cause.clone_from(&path.cause);
+    headline.facts.slower_than_usual =
+        matches!(path.measurement, Some(crate::Measurement::Slow { .. }));
     headline.labels = shared?
         .into_iter()
         .map(|(name, value)| (name.to_owned(), value.to_owned()))

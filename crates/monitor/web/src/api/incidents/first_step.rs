@@ -32,7 +32,7 @@ pub(super) fn choose(
         Pattern::Outage | Pattern::Monitors => {}
     }
     let step = match (headline.kind, &headline.scope) {
-        _ if headline.cause.contains(Cause::WRONG_KEY) => {
+        _ if headline.facts.wrong_key => {
             "The agent probably has another key than the monitor. On both machines, compare: sha256sum /etc/heartprobe/key"
         }
         (IncidentKind::Down, _) if headline.short_group().is_some() => {
