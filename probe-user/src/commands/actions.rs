@@ -207,6 +207,7 @@ impl TestArgs {
             peak: 1,
             total: 1,
             wave: 0,
+            times: Vec::new(),
             tally: String::new(),
             facts: IncidentFacts::default(),
             continued: false,

@@ -93,7 +93,9 @@ fn assert_sentence_has_one_zone(browser: &Browser<'_>) {
     let sentence = browser.run_async(
         "const { summaryIn } = await import(new URL('page/time-zone.js', document.baseURI));
          const summary = 'since 23:57 EST; most recovered, noticed at 00:04 EST';
-         return summaryIn({ summary, since: '2027-01-02T04:57:40Z' }, 'Europe/Berlin');",
+         const times = [['23:57 EST', '04:57:40'], ['00:04 EST', '05:04:00']].map(([text, time]) =>
+             ({ text, unix_ms: Date.parse(`2027-01-02T${time}Z`), has_date: false }));
+         return summaryIn({ summary, times }, 'Europe/Berlin');",
     );
     assert_eq!(sentence, "since 05:57; most recovered, noticed at 06:04");
 }

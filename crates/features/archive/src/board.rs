@@ -6,10 +6,10 @@ use std::{
     time::Duration,
 };
 
-use heartprobe_incident_types::{Finding, FleetView, IncidentKind};
+use heartprobe_incident_types::{Finding, FleetView, IncidentFacts, IncidentKind, WrittenTime};
 use heartprobe_live::{exposition::text::Text, extension::Extension, incidents::IncidentBoard};
 use heartprobe_os::clock;
-use heartprobe_time::calendar::{self, TimeZone};
+use heartprobe_time::calendar::TimeZone;
 use heartprobe_values::duration::rounded;
 use serde_json::{Map, Value, json};
 
@@ -141,10 +141,13 @@ impl ArchiveBoard {
 }
 
 fn finding((cluster, since): SilentCluster) -> Finding {
-    let time = calendar::format(since, &TimeZone::UTC, "%F %H:%M UTC");
+    let time = WrittenTime::new(since, &TimeZone::UTC, true);
     Finding {
         kind: IncidentKind::Cluster,
-        summary: format!("cluster {cluster} has not written to the archive since {time}"),
+        summary: format!(
+            "cluster {cluster} has not written to the archive since {}",
+            time.text
+        ),
         id: cluster.clone(),
         name: cluster,
         hosts: 1,
@@ -154,7 +157,7 @@ fn finding((cluster, since): SilentCluster) -> Finding {
         labels: [].into(),
         targets: Vec::new(),
         is_explained: false,
-        facts: Default::default(),
+        facts: IncidentFacts::with_time(time),
     }
 }
 

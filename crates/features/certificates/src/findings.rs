@@ -8,9 +8,10 @@ use std::{collections::BTreeMap, time::Duration};
 
 use heartprobe_fleet::{Fleet, Target, label_texts};
 use heartprobe_incident_types::{
-    Finding, FleetView, HostCondition, IncidentKind, IncidentSettings, Severity, text::number,
+    Finding, FleetView, HostCondition, IncidentFacts, IncidentKind, IncidentSettings, Severity,
+    WrittenTime, text::number,
 };
-use heartprobe_time::calendar::{self, TimeZone};
+use heartprobe_time::calendar::TimeZone;
 
 use crate::{
     inventory::ServedCertificate,
@@ -88,8 +89,12 @@ fn finding(
                 .iter()
                 .all(|&target| view.condition(target) == HostCondition::Maintenance),
         targets,
-        facts: Default::default(),
+        facts: IncidentFacts::with_time(expiry(served)),
     }
+}
+
+fn expiry(served: &ServedCertificate) -> WrittenTime {
+    WrittenTime::new(served.certificate.expiry * 1_000, &TimeZone::UTC, true)
 }
 
 /// Returns `certificate shop.example.org, issued by R11, expires 2027-01-31 12:00 UTC, on web-1 and 199 more`.
@@ -120,7 +125,7 @@ fn summary(served: &ServedCertificate, urgency: Urgency, targets: &[&Target]) ->
         } else {
             "expires"
         },
-        calendar::format(certificate.expiry * 1_000, &TimeZone::UTC, "%F %H:%M UTC"),
+        expiry(served).text,
     )
 }
 

@@ -1,5 +1,6 @@
 //! What the cause of an incident says, as fields. Code reads these, and people read the text.
 
+use jiff::{Timestamp, tz::TimeZone};
 use serde::{Deserialize, Serialize};
 
 use crate::release::or_default;
@@ -29,6 +30,9 @@ pub struct IncidentFacts {
     /// For a fault of the monitor: the id of the group or the source that has it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub subject: Option<String>,
+    /// When a certificate expires, or since when a cluster is silent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time: Option<WrittenTime>,
     /// Marks a stored headline without facts, until they have been read from its words.
     #[doc(hidden)]
     #[serde(skip)]
@@ -36,6 +40,14 @@ pub struct IncidentFacts {
 }
 
 impl IncidentFacts {
+    /// Returns the facts of a cause that names a time.
+    pub fn with_time(time: WrittenTime) -> Self {
+        Self {
+            time: Some(time),
+            ..Self::default()
+        }
+    }
+
     /// Returns the default for a field that an older release did not write.
     pub fn missing() -> Self {
         Self {
@@ -71,6 +83,31 @@ impl std::fmt::Display for Owner {
         match &self.value {
             Some(value) => write!(f, "with {}={value}", self.label),
             None => write!(f, "without {}", self.label),
+        }
+    }
+}
+
+/// A time in a sentence, so that a reader can show it in another zone.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WrittenTime {
+    /// The words in the sentence, such as `22:05 UTC`.
+    pub text: String,
+    /// The time, ms since the Unix epoch.
+    pub unix_ms: u64,
+    /// Whether the words begin with the date.
+    pub has_date: bool,
+}
+
+impl WrittenTime {
+    /// Writes a time in a zone.
+    pub fn new(unix_ms: u64, zone: &TimeZone, has_date: bool) -> Self {
+        let time = Timestamp::from_millisecond(unix_ms as i64).unwrap_or_default();
+        let format = if has_date { "%F %H:%M %Z" } else { "%H:%M %Z" };
+        let time = time.to_zoned_datetime(zone.clone());
+        Self {
+            text: time.strftime(format).to_string(),
+            unix_ms,
+            has_date,
         }
     }
 }

@@ -11,8 +11,8 @@ use heartprobe_fleet::TargetId;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::{
-    IncidentFacts, IncidentKind, IncidentScope, Lack, Measurement, Rule, Severity, Timing, legacy,
-    release::or_default,
+    IncidentFacts, IncidentKind, IncidentScope, Lack, Measurement, Rule, Severity, Timing,
+    WrittenTime, legacy, release::or_default,
 };
 
 /// How many members an incident names.
@@ -240,11 +240,15 @@ impl Headline {
 
 /// An open or ended incident.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct Incident {
     /// What does not change.
     pub headline: Headline,
     /// The incident in one sentence.
     pub summary: String,
+    /// The times in `summary`.
+    #[serde(default)]
+    pub times: Vec<WrittenTime>,
     /// How many hosts are affected now.
     pub affected: u32,
     /// The highest number of hosts that were affected at once.
@@ -316,6 +320,25 @@ pub struct Incident {
     pub keys: Arc<[u64]>,
 }
 
+impl Serialize for Incident {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        Self::serialize(self, to)
+    }
+}
+
+impl<'de> Deserialize<'de> for Incident {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        let mut incident = Self::deserialize(from)?;
+        if incident.times.is_empty() {
+            let headline = &incident.headline;
+            let start = headline.scope.finding().is_none().then_some(headline.since);
+            let known = [start, incident.written_end()];
+            incident.times = legacy::times(headline.kind, &incident.summary, known);
+        }
+        Ok(incident)
+    }
+}
+
 impl Incident {
     /// Creates one that affects nobody yet.
     #[doc(hidden)]
@@ -323,6 +346,7 @@ impl Incident {
         Self {
             headline,
             summary: String::new(),
+            times: Vec::new(),
             affected: 0,
             peak: 0,
             recovered: None,
@@ -354,6 +378,15 @@ impl Incident {
     pub fn until(&self) -> Option<u64> {
         self.recovered.map(|noticed| match self.ending {
             Some(Timing::Dated(time)) => time,
+            _ => noticed,
+        })
+    }
+
+    /// Returns the end that the summary gives: that of all members, or else that of most.
+    pub(crate) fn written_end(&self) -> Option<u64> {
+        let noticed = self.recovered.or(self.eased)?;
+        Some(match self.ending {
+            Some(Timing::Dated(time)) if self.headline.is_of_hosts() => time,
             _ => noticed,
         })
     }

@@ -3,7 +3,11 @@
 //! Those releases also drop the facts of an incident that they pass on, and read the same words
 //! from this one's incidents. So the words must not change.
 
-use crate::{Headline, IncidentFacts, IncidentKind, IncidentScope, Lack, Owner, Release};
+use jiff::{Timestamp, civil::Date};
+
+use crate::{
+    Headline, IncidentFacts, IncidentKind, IncidentScope, Lack, Owner, Release, WrittenTime,
+};
 
 /// The label that every incident of a real job has.
 const JOB_NAME: &str = "job_name";
@@ -18,6 +22,9 @@ pub fn facts(kind: IncidentKind, cause: &str, tally: &str, is_of_group: bool) ->
         slower_than_usual: kind == IncidentKind::Slow && cause.contains(" ms, usually "),
         named: cause.strip_prefix("namely ").map(str::to_owned),
         owner: owner(tally),
+        time: matches!(kind, IncidentKind::Certificate | IncidentKind::Cluster)
+            .then(|| times(kind, cause, [None; 2]).pop())
+            .flatten(),
         ..IncidentFacts::default()
     }
 }
@@ -47,6 +54,47 @@ fn owner(tally: &str) -> Option<Owner> {
     })
 }
 
+/// Finds the times in a sentence: those with a date in UTC, and its `known` start and end.
+pub fn times(kind: IncidentKind, sentence: &str, mut known: [Option<u64>; 2]) -> Vec<WrittenTime> {
+    if kind == IncidentKind::Job {
+        return Vec::new();
+    }
+    let words: Vec<_> = sentence.split(' ').collect();
+    let found = words.windows(3).filter_map(|words| {
+        let (before, clock) = (words[0], words[1]);
+        let (_, minute) = clock.split_once(':').filter(|_| clock.len() == 5)?;
+        let (minute, zone) = (
+            minute.parse::<u64>().ok()?,
+            words[2].trim_end_matches([',', ';', ')']),
+        );
+        let has_date = before.parse::<Date>().is_ok();
+        if !has_date && !["since", "from", "at", "to"].contains(&before) {
+            return None;
+        }
+        // Zones differ by quarter hours.
+        let matching = known
+            .iter_mut()
+            .find_map(|time| time.take_if(|time| *time / 60_000 % 15 == minute % 15));
+        let unix_ms = if has_date && zone == "UTC" {
+            let time: Timestamp = format!("{before}T{clock}Z").parse().ok()?;
+            time.as_millisecond().try_into().ok()?
+        } else {
+            matching?
+        };
+        let date = if has_date {
+            format!("{before} ")
+        } else {
+            String::new()
+        };
+        Some(WrittenTime {
+            text: format!("{date}{clock} {zone}"),
+            unix_ms,
+            has_date,
+        })
+    });
+    found.collect()
+}
+
 /// Returns whether an incident without [`IncidentFacts::subject`] is about the fault with this title.
 pub fn has_title(headline: &Headline, title: &str) -> bool {
     headline.cause.contains(title)
@@ -72,4 +120,34 @@ impl Headline {
             (self.kind, self.scope) = (kind, IncidentScope::of_finding(kind, id.to_owned()));
         }
     }
+}
+
+#[test]
+fn times_are_found_in_any_zone() {
+    let found = |sentence, known| {
+        let times = times(IncidentKind::Down, sentence, known).into_iter();
+        times
+            .map(|time| (time.text, time.unix_ms / 60_000, time.has_date))
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(
+        found(
+            "since 19:03 EST; mostly recovered at 19:07 EST, at 12:30 a",
+            [Some(180_000), Some(420_000)]
+        ),
+        [
+            ("19:03 EST".into(), 3, false),
+            ("19:07 EST".into(), 7, false)
+        ]
+    );
+    assert_eq!(
+        found(
+            "from 1970-01-01 05:48 +0545 to 1970-01-02 00:00 UTC",
+            [Some(180_000), None]
+        ),
+        [
+            ("1970-01-01 05:48 +0545".into(), 3, true),
+            ("1970-01-02 00:00 UTC".into(), 1_440, true)
+        ]
+    );
 }

@@ -1,9 +1,11 @@
 //! Incidents in words.
 
-use jiff::{Timestamp, tz::TimeZone};
+use jiff::tz::TimeZone;
 use probe_common::siphash::identity;
 
-use crate::{Headline, Incident, IncidentKind, IncidentScope, Measurement, Pattern, Timing};
+use crate::{
+    Headline, Incident, IncidentKind, IncidentScope, Measurement, Pattern, Timing, WrittenTime,
+};
 
 /// In a total, precedes the part of one owner. The shipped alert rules look for it.
 #[doc(hidden)]
@@ -29,10 +31,24 @@ impl Locale {
     }
 
     fn time(&self, time: u64, has_date: bool) -> String {
-        let time = Timestamp::from_millisecond(time as i64).unwrap_or_default();
-        time.to_zoned_datetime(self.zone.clone())
-            .strftime(if has_date { "%F %H:%M %Z" } else { "%H:%M %Z" })
-            .to_string()
+        WrittenTime::new(time, &self.zone, has_date).text
+    }
+
+    /// Returns the times that the summary can have.
+    fn times(&self, incident: &Incident, has_date: bool) -> Vec<WrittenTime> {
+        let headline = &incident.headline;
+        // The time at which a job was due is in the zone of its schedule, and so is its sentence.
+        if headline.kind == IncidentKind::Job {
+            return Vec::new();
+        }
+        let start = headline.scope.finding().is_none().then(|| WrittenTime {
+            text: self.start(headline, has_date),
+            unix_ms: headline.since,
+            has_date,
+        });
+        let end = (incident.written_end()).map(|end| WrittenTime::new(end, &self.zone, has_date));
+        let times = [headline.facts.time.clone(), start, end];
+        times.into_iter().flatten().collect()
     }
 
     /// Returns the start for a sentence. `since_text` is a label of alerts, so it never changes.
@@ -128,6 +144,7 @@ impl Locale {
             .collect();
         let summary = [vec![summary], afterword].concat().join("; ");
         (incident.summary, incident.note) = (summary, notes.join("; "));
+        incident.times = self.times(incident, has_dates);
     }
 
     /// Returns `since 22:05 UTC` or `from 22:05 UTC to 22:13 UTC`, as far as these times are known.
@@ -243,14 +260,9 @@ fn needs_dates(incident: &Incident, now: u64) -> bool {
 /// Returns whether the summary gives the start without the date that it needs by `now`.
 #[doc(hidden)]
 pub fn lacks_date(incident: &Incident, now: u64) -> bool {
-    let Incident {
-        headline, summary, ..
-    } = incident;
     needs_dates(incident, now)
-        && headline.scope.finding().is_none()
-        && summary
-            .rsplit_once(&headline.since_text)
-            .is_some_and(|(before, _)| before.ends_with("since ") || before.ends_with("at "))
+        && incident.headline.scope.finding().is_none()
+        && incident.times.first().is_some_and(|start| !start.has_date)
 }
 
 /// Returns what still holds of the cause of an incident that now has `count` hosts.
@@ -379,6 +391,13 @@ mod tests {
         incident.eased = (2 * incident.affected <= incident.peak).then_some(60_000);
         incident.recovered = incident.eased.filter(|_| incident.affected == 0);
         locale.describe(&mut incident, "", 60_000);
+        let mut stored = incident.times.clone();
+        stored.retain(|time| incident.summary.contains(&time.text));
+        let known = [Some(0), incident.written_end()];
+        assert_eq!(
+            stored,
+            crate::legacy::times(IncidentKind::Down, &incident.summary, known)
+        );
         incident
             .summary
             .replace(" UTC", "")

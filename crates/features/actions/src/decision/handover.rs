@@ -122,6 +122,7 @@ impl Handovers {
                 .fold(first.withdrawn, u32::max),
             continued: last.continued,
             summary: last.summary,
+            times: last.times,
             until: last.until,
             ended: last.ended,
             ..first

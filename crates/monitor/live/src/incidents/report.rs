@@ -7,7 +7,7 @@ use std::{
 
 use heartprobe_incident_types::{
     Evidence, Incident, IncidentFacts, IncidentKind, MeshScope, Pattern, Reference, Rule, Severity,
-    Timing, legacy,
+    Timing, WrittenTime, legacy,
 };
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -46,6 +46,9 @@ pub struct IncidentReport {
     pub reason: String,
     /// The incident in one sentence.
     pub summary: String,
+    /// The times in `summary`.
+    #[serde(default)]
+    pub times: Vec<WrittenTime>,
     /// The dead parent, the first measurement, the names of hosts, or the cause of a single host's verdict; may be empty.
     pub cause: String,
     /// The total at the moment of the page, such as `now 70 of 741 down`; may be empty.
@@ -99,6 +102,11 @@ impl<'de> Deserialize<'de> for IncidentReport {
             report.facts = legacy::facts(report.kind, &report.cause, &report.tally, is_of_group);
             let withdrawn = legacy::withdrawn(&report.summary).unwrap_or_default();
             report.withdrawn = report.withdrawn.max(withdrawn);
+            let known = [Some(&report.since), report.until.as_ref()].map(|time| {
+                let time = humantime::parse_rfc3339(time?).ok()?;
+                Some(time.duration_since(UNIX_EPOCH).ok()?.as_millis() as u64)
+            });
+            report.times = legacy::times(report.kind, &report.summary, known);
         }
         Ok(report)
     }
@@ -172,6 +180,7 @@ impl From<&Incident> for IncidentReport {
                 rule => rule.explanation().to_owned(),
             },
             summary: incident.summary.clone(),
+            times: incident.times.clone(),
             cause: headline.lasting_cause().to_owned(),
             tally: headline.tally.clone(),
             facts: headline.facts.clone(),
