@@ -28,6 +28,7 @@ mod replay;
 mod report;
 mod rtt_stats;
 mod run;
+mod services;
 mod status;
 mod targets;
 mod too_old;
@@ -77,6 +78,7 @@ enum HeartprobeCommand {
     Status(status::StatusArgs),
     Incidents(incidents::IncidentsArgs),
     Targets(targets::TargetsArgs),
+    Services(services::ServicesArgs),
     Jobs(jobs::JobsArgs),
     Mesh(mesh::MeshArgs),
     Events(events::EventsArgs),
@@ -130,6 +132,7 @@ impl Program for Cli {
             HeartprobeCommand::Status(args) => args.run(),
             HeartprobeCommand::Incidents(args) => args.run(),
             HeartprobeCommand::Targets(args) => args.run(),
+            HeartprobeCommand::Services(args) => args.run(),
             HeartprobeCommand::Events(args) => args.run(),
             HeartprobeCommand::Report(args) => args.run(),
             HeartprobeCommand::Replay(args) => args.run(),

@@ -16,6 +16,7 @@ mod past;
 mod prometheus;
 mod reports;
 mod selectors;
+mod services;
 mod sites;
 pub mod top;
 mod web_access;

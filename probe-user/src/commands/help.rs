@@ -25,6 +25,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
             "status",
             "incidents",
             "targets",
+            "services",
             "ask",
             "events",
             "jobs",

@@ -22,6 +22,7 @@ pub mod overview;
 pub mod parent_windows;
 pub mod ranking;
 pub mod readings;
+pub mod service_counts;
 pub mod shared_fleet;
 pub mod snapshot;
 pub mod state_counts;

@@ -27,6 +27,7 @@ use crate::{
     incidents::IncidentBoard,
     maintenance::{Maintenance, TargetsInMaintenance},
     mass_failures::MassFailure,
+    service_counts::ServiceSizes,
     shared_fleet::SharedFleet,
     state_counts::{CountsByState, StateCounter},
     verdicts::{Verdict, Verdicts},
@@ -64,6 +65,8 @@ pub struct Live {
     pub extensions: Extensions,
     /// The identities of the hosts that have services, sorted.
     senders: FleetCache<Vec<u64>>,
+    /// How many hosts of the whole fleet have each service.
+    pub(crate) service_sizes: FleetCache<ServiceSizes>,
     /// Counts the whole fleet.
     pub(crate) whole_counter: StateCounter,
     /// Counts this monitor's shard.
@@ -160,6 +163,7 @@ impl Live {
             shared: OnceLock::new(),
             extensions: Extensions::default(),
             senders: FleetCache::default(),
+            service_sizes: FleetCache::default(),
             whole_counter: StateCounter::default(),
             own_counter: StateCounter::default(),
         }

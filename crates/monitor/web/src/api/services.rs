@@ -1,14 +1,17 @@
 //! The services of all targets, those first whose state has changed last.
 
+pub mod names;
+
 use std::sync::Arc;
 
 use axum::{
     Router,
     extract::{Query, State as Shared},
+    http::StatusCode,
     response::Response,
     routing::get,
 };
-use heartprobe_fleet::{Service, Target, TargetId};
+use heartprobe_fleet::{Fleet, Service, Target, TargetId};
 use heartprobe_http::problem::Problem;
 use heartprobe_live::ranking::sort_by_rank;
 use serde::{Deserialize, Serialize};
@@ -47,6 +50,8 @@ pub struct HostedService {
 struct ServiceFilter {
     /// On targets of this group.
     group: Option<String>,
+    /// With exactly this name. Those that are not up then come first.
+    name: Option<String>,
     /// In one of these states.
     state: Option<StateList>,
     /// Whose name, or that of the target, contains this.
@@ -60,7 +65,20 @@ struct ServiceFilter {
 }
 
 pub(super) fn router() -> Router<Arc<WebState>> {
-    Router::new().route("/services", get(list_services))
+    Router::new()
+        .route("/services", get(list_services))
+        .route("/services/names", get(names::list_names))
+}
+
+/// Refuses a name that no service has.
+fn check_name(fleet: &Fleet, name: &str) -> Result<(), Problem> {
+    if fleet.services().any(|(_, service)| *service.name == *name) {
+        return Ok(());
+    }
+    Err(Problem(
+        StatusCode::NOT_FOUND,
+        format!("there is no service {name:?}"),
+    ))
 }
 
 /// Lists services with their verdicts.
@@ -72,11 +90,14 @@ async fn list_services(
     let fleet = &overview.fleet;
     let group = filter.group.map(|name| find_group(fleet, &name));
     let group = group.transpose()?;
+    let name = filter.name.as_deref();
+    name.map(|name| check_name(fleet, name)).transpose()?;
     let text = filter.text.as_deref().map(TextMatcher::new).transpose()?;
     let is_wanted = |number, service: &Service, target: &Target| {
         let state = overview.service_verdict(number).state();
         let has_text = |text: &TextMatcher| text.is_in(&service.name) || text.is_in_target(target);
-        group.is_none_or(|group| group == fleet.class_of(target).group)
+        name.is_none_or(|name| *service.name == *name)
+            && group.is_none_or(|group| group == fleet.class_of(target).group)
             && filter
                 .state
                 .as_ref()
@@ -89,7 +110,9 @@ async fn list_services(
     });
     let mut found: Vec<_> = found.collect();
     sort_by_rank(&mut found, |&(number, _)| {
-        -i128::from(overview.service_verdict(number).since().0)
+        let verdict = overview.service_verdict(number);
+        let is_last = name.is_some() && verdict.state().is_up();
+        (i128::from(is_last) << 64) - i128::from(verdict.since().0)
     });
     let (PageSize(limit), first) = (filter.limit, filter.after.0 as usize);
     let page = found.iter().skip(first).take(limit);

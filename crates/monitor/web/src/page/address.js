@@ -15,7 +15,7 @@ export function currentView() {
     if (page === 'incidents' && group) {
         return { page: 'incident', incident: group, since: parameters.get('since') ?? '', until: parameters.get('until') ?? '' };
     }
-    const names = ['group', 'label', 'state', 'text', 'maintenance', 'by', 'since', 'until', 'job', 'month', 'period', 'zone', 'objective', 'from', 'to', 'of', 'order', 'skip', 'sort', 'heat'];
+    const names = ['group', 'label', 'state', 'text', 'maintenance', 'by', 'since', 'until', 'job', 'service', 'month', 'period', 'zone', 'objective', 'from', 'to', 'of', 'order', 'skip', 'sort', 'heat'];
     const filters = Object.fromEntries(names.map((name) => [name, parameters.get(name) ?? '']));
     return { page: page || 'fleet', ...filters, isWall: parameters.has('wall') };
 }
@@ -30,7 +30,7 @@ function decoded(part) {
 }
 
 /** Returns the address of a view; that of the whole fleet without further properties. */
-export function addressOf({ page = 'fleet', group, target, label, state, text, maintenance, by, since, until, job, from, to, sort, heat, incident, isWall }) {
+export function addressOf({ page = 'fleet', group, target, label, state, text, maintenance, by, since, until, job, service, from, to, sort, heat, incident, isWall }) {
     if (incident) {
         return new URL(`incidents/${encodeURIComponent(incident)}`, ROOT);
     }
@@ -38,7 +38,7 @@ export function addressOf({ page = 'fleet', group, target, label, state, text, m
         return new URL(['targets', group, target].map(encodeURIComponent).join('/'), ROOT);
     }
     const address = new URL(page === 'fleet' ? '' : page, ROOT);
-    for (const [name, value] of Object.entries({ group, label, state, text, maintenance, by, since, until, job, from, to, sort, heat, wall: isWall && 'on' })) {
+    for (const [name, value] of Object.entries({ group, label, state, text, maintenance, by, since, until, job, service, from, to, sort, heat, wall: isWall && 'on' })) {
         if (value) {
             address.searchParams.set(name, value);
         }

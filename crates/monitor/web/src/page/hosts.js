@@ -95,7 +95,8 @@ export function showHosts(page, view, incidents) {
     };
     const isFiltered = view.group || view.label || view.state || view.text || view.maintenance;
     const all = isFiltered ? element('a', { href: addressOf({ isWall: view.isWall }) }, 'show all') : '';
-    update(title, [[location.search + page.isTrouble, () => element('span', {}, heading(view, page.isTrouble), ' ', all)]]);
+    const services = view.text && targets.length === 0 ? [' ', element('a', { href: addressOf({ page: 'services', text: view.text }) }, 'search services')] : [];
+    update(title, [[location.search + page.isTrouble + services.length, () => element('span', {}, heading(view, page.isTrouble), ' ', all, ...services)]]);
     update(head, [[location.search, () => headers(view)]]);
     head.parentElement.hidden = page.targets.length === 0;
     const signature = ({ group, target, state, behind, since, cause, flapping, lossy, loss, maintenance, paging, rtt_seconds: rtt }) =>

@@ -1,9 +1,9 @@
-// The view of services: how many are in which state, and which are not up, since when and why.
+// The view of services: each name on how many hosts it is up, and which are not up, since when and why.
 
 import { addressOf } from './address.js';
 import { ask } from './api.js';
 import { showCounts } from './counts.js';
-import { NOT_UP, stateMark } from './states.js';
+import { NOT_UP, WORST_FIRST, stateMark } from './states.js';
 import { table } from './table.js';
 import { element, number, showParts, since } from './text.js';
 
@@ -12,43 +12,50 @@ const LISTED = 200;
 
 const page = document.querySelector('#page');
 
-/** Asks for the services of a view, without states or a text for those that are not up, and for the numbers of all. */
-export function load({ group, state, text }) {
-    const listed = ask('services', { group, text, state: state || (text ? '' : NOT_UP.join()), limit: LISTED });
-    return Promise.all([listed, ask('summary')]);
+/** Asks for the services of a view, without states, a name or a text for those that are not up, and for the numbers of each name. */
+export function load({ group, service, state, text }) {
+    const listed = ask('services', { group, name: service, text, state: state || (service || text ? '' : NOT_UP.join()), limit: LISTED });
+    return Promise.all([listed, ask('services/names', { group, name: service, text: service ? '' : text, limit: LISTED })]);
 }
 
 /** Shows what was answered. */
-export function show([{ services, next }, summary], view) {
-    const groups = summary.groups.filter((group) => !view.group || group.group === view.group);
-    const total = (state) => groups.reduce((sum, group) => sum + (group.services[state] ?? 0), 0);
+export function show([{ services, next }, names], view) {
     const counts = () => {
         const list = element('nav', { className: 'counts', ariaLabel: 'Services by state' });
-        showCounts(list, total, view);
-        return list;
+        showCounts(list, (state) => names.states[state] ?? 0, view);
+        return view.text ? element('div') : list;
     };
-    const isFiltered = view.group || view.state || view.text;
+    const isFiltered = view.group || view.service || view.state || view.text;
     const all = isFiltered ? element('a', { href: addressOf({ page: view.page }) }, 'show all') : '';
-    const title = ['Services', view.group && `in ${view.group}`, view.text && `with “${view.text}”`].filter(Boolean).join(' ');
-    const listed = view.state || (view.text ? 'Found' : 'Not up');
-    const hasNone = groups.every((group) => Object.keys(group.services).length === 0);
-    const none = hasNone ? 'No service sends heartbeats to this monitor.' : isFiltered ? 'None.' : 'No service is down.';
-    const more = next ? `These are the newest ${number(LISTED)}.` : '';
-    const rows = () => services.map((service) => [stateMark(service.state), name(service), host(service), since(service), why(service)]);
+    const title = [view.service ? `Service ${view.service}` : 'Services', view.group && `in ${view.group}`, view.text && `with “${view.text}”`].filter(Boolean).join(' ');
+    const listed = view.state || (view.text ? 'Found' : view.service ? 'Hosts' : 'Not up');
+    const none = isFiltered ? 'None.' : names.services.length === 0 ? 'No service sends heartbeats to this monitor.' : 'No service is down.';
+    const more = next ? `These are the ${view.service ? 'first' : 'newest'} ${number(LISTED)}.` : '';
+    const rows = () => services.map((service) => [stateMark(service.state), name(service, view), host(service, view), since(service), why(service)]);
+    const summaries = view.state ? [] : names.services;
+    const byName = names.next ? `By name, the first ${number(LISTED)}` : view.service ? 'On all its hosts' : 'By name';
     showParts(page, [
         [location.href, () => element('h1', {}, title, ' ', all)],
-        [[groups.map((group) => group.services), location.href], counts],
-        [services, () => table(listed, ['State', 'Service', 'Host', 'Since', 'Why'], rows())],
-        [[services.length, hasNone, more], () => element('p', { className: 'note' }, services.length ? more : none)],
+        [[names.states, location.href], counts],
+        [[summaries, location.href], () => table(byName, ['Hosts', 'Service', 'Why', 'Report'], summaries.map((summary) => summaryRow(summary, view)))],
+        [[services, location.href], () => table(listed, ['State', 'Service', 'Host', 'Since', 'Why'], rows())],
+        [[services.length, none, more], () => element('p', { className: 'note' }, services.length ? more : none)],
     ]);
 }
 
-function name({ service }) {
-    return element('a', { href: addressOf({ page: 'services', text: service }) }, service);
+function summaryRow({ service, hosts, up, reasons }, view) {
+    const worst = WORST_FIRST.find((state) => reasons.some((reason) => reason.state === state)) ?? 'up';
+    const causes = reasons.map((reason) => `${number(reason.hosts)} ${reason.state}: ${reason.cause}`);
+    const report = element('a', { href: addressOf({ page: 'report', group: view.group, service }) }, 'availability');
+    return [stateMark(worst, `${number(up)} of ${number(hosts)} up`), name({ service }, view), causes.join('; '), report];
 }
 
-function host({ group, target }) {
-    const inGroup = element('a', { className: 'group', href: addressOf({ page: 'services', group }) }, group);
+function name({ service }, { group }) {
+    return element('a', { href: addressOf({ page: 'services', group, service }) }, service);
+}
+
+function host({ group, target }, { service }) {
+    const inGroup = element('a', { className: 'group', href: addressOf({ page: 'services', group, service }) }, group);
     return element('span', {}, element('a', { href: addressOf({ group, target }) }, target), ' ', inGroup);
 }
 

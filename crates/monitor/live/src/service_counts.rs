@@ -1,0 +1,95 @@
+//! Counts the services of each name by state, without reading those that are up.
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::Arc,
+};
+
+use heartprobe_fleet::{Fleet, Service};
+use heartprobe_time::Moment;
+use heartprobe_verdicts::verdict::State;
+
+use crate::{overview::Overview, verdicts::Verdict};
+
+/// How many hosts of each group have the service of each name.
+pub(crate) type ServiceSizes = BTreeMap<(Arc<str>, u32), u64>;
+
+/// The services of one name on some hosts.
+#[derive(Clone, Debug, Default)]
+pub struct ServiceCounts {
+    /// How many there are.
+    pub hosts: u64,
+    /// The states and causes of those that are not up, each with how many have it.
+    pub not_up: Vec<(Verdict, u64)>,
+}
+
+impl ServiceCounts {
+    /// Returns how many are in a state.
+    pub fn in_state(&self, state: State) -> u64 {
+        let not_up = self.not_up.iter();
+        match state {
+            State::Up => self.hosts - not_up.map(|(_, count)| count).sum::<u64>(),
+            _ => not_up
+                .filter(|(verdict, _)| verdict.state() == state)
+                .map(|(_, count)| count)
+                .sum(),
+        }
+    }
+
+    /// Adds the services of other hosts.
+    pub fn add(&mut self, other: &Self) {
+        self.hosts += other.hosts;
+        for &(verdict, count) in &other.not_up {
+            self.add_not_up(verdict, count);
+        }
+    }
+
+    fn add_not_up(&mut self, verdict: Verdict, count: u64) {
+        let verdict = verdict.at(Moment(0));
+        match self.not_up.iter_mut().find(|(known, _)| *known == verdict) {
+            Some((_, known)) => *known += count,
+            None => self.not_up.push((verdict, count)),
+        }
+    }
+}
+
+impl Overview<'_> {
+    /// Counts services by their name and the number of their group.
+    pub fn services_by_name(&self) -> BTreeMap<(Arc<str>, u32), ServiceCounts> {
+        let fleet = &self.fleet;
+        let sizes = self.own.live.service_sizes.get(fleet, || sizes(fleet));
+        let all = sizes.iter().map(|(key, &hosts)| {
+            let not_up = Vec::new();
+            (key.clone(), ServiceCounts { hosts, not_up })
+        });
+        let mut all: BTreeMap<_, _> = all.collect();
+        for (number, service) in self.services_other_than_up() {
+            // The service may have recovered meanwhile.
+            let verdict = self.service_verdict(number);
+            if verdict.state() != State::Up
+                && let Some(group) = group_of(fleet, service)
+                && let Some(counts) = all.get_mut(&(service.name.clone(), group))
+            {
+                counts.add_not_up(verdict, 1);
+            }
+        }
+        all
+    }
+}
+
+fn group_of(fleet: &Fleet, service: &Service) -> Option<u32> {
+    Some(fleet.class_of(fleet.host_of(service)?).group)
+}
+
+fn sizes(fleet: &Fleet) -> ServiceSizes {
+    let mut sizes = HashMap::<_, u64>::new();
+    for (_, service) in fleet.services() {
+        if let Some(group) = group_of(fleet, service) {
+            *sizes.entry((&service.name, group)).or_default() += 1;
+        }
+    }
+    let sizes = sizes.into_iter();
+    sizes
+        .map(|((name, group), size)| ((name.clone(), group), size))
+        .collect()
+}

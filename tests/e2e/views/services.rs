@@ -1,0 +1,71 @@
+//! One service on all its hosts: the command, the tab, the series and the report.
+
+use std::time::Duration;
+
+use heartprobe_tests::{
+    config::fleet,
+    daemon::{Daemon, State, heartprobe},
+    net::Net,
+    peer::Host,
+    require_root,
+    service::Service,
+};
+
+const HOSTS: [&str; 3] = ["198.19.0.1", "198.19.0.2", "198.19.0.3"];
+const WITHIN: Duration = Duration::from_secs(20);
+
+/// Returns the exit code of a command, and its lines with single spaces between the words.
+fn ask(net: &Net, arguments: &str) -> (Option<i32>, Vec<String>) {
+    let mut command = heartprobe();
+    command.args(arguments.split(' '));
+    let output = net.monitor.enter(|| command.output()).unwrap();
+    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    let lines = text
+        .lines()
+        .map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "));
+    (output.status.code(), lines.collect())
+}
+
+#[test]
+fn service_has_one_row_for_all_its_hosts() {
+    require_root!();
+    let net = Net::new();
+    let _hosts = HOSTS.map(|host| Host::start(&net.fleet, host));
+    let overrides = format!(
+        "  services: [api, api-log]\n    overrides: [{{match: {}, services: [api-log]}}]\n    targets:",
+        HOSTS[2]
+    );
+    let config = fleet(&HOSTS).replace("late_after:", "session_timeout: 2s, late_after:");
+    let daemon = Daemon::run(&net.monitor, &config.replace("  targets:", &overrides));
+    let _logs = HOSTS.map(|host| Service::of(host, "api-log").start(&net.fleet));
+    let apis = [0, 1].map(|at| Service::of(HOSTS[at], "api").start(&net.fleet));
+    daemon.until("all services are up", WITHIN, |scrape| {
+        scrape.sum("heartprobe_services", &[("state", "up")]) == 5
+    });
+    apis[1].stop();
+    daemon.until_service(HOSTS[1], "api", State::Dead, WITHIN);
+
+    let rows = [
+        "service hosts why",
+        "api 1 of 2 up 1 dead: no beat for its session timeout",
+        "api-log 3 of 3 up",
+    ];
+    assert_eq!(
+        ask(&net, "services"),
+        (Some(0), rows.map(String::from).into())
+    );
+    let (_, hosts) = ask(&net, "services api");
+    let hosts: Vec<Vec<_>> = hosts
+        .iter()
+        .map(|row| row.split(' ').skip(1).take(2).collect())
+        .collect();
+    assert_eq!(
+        hosts,
+        [["target", "state"], [HOSTS[1], "dead"], [HOSTS[0], "up"]]
+    );
+    let (code, error) = ask(&net, "services ap");
+    assert!(
+        code == Some(2) && error[0].contains("there is no service \"ap\""),
+        "{error:?}"
+    );
+}
