@@ -68,4 +68,10 @@ fn service_has_one_row_for_all_its_hosts() {
         code == Some(2) && error[0].contains("there is no service \"ap\""),
         "{error:?}"
     );
+
+    let count = |state| {
+        let labels = [("service", "api"), ("state", state)];
+        daemon.scrape().sum("heartprobe_services_by_name", &labels)
+    };
+    assert_eq!(["up", "dead"].map(count), [1, 1]);
 }

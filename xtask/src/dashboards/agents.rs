@@ -3,8 +3,8 @@
 use super::{
     figures::of_answering,
     model::Dashboard,
-    panel::{Panel, lines, ranking, states, table},
-    query::{peak, total_by_state},
+    panel::{COUNT, Panel, lines, ranking, states, table},
+    query::{peak, per_cluster, total_by_state},
 };
 
 /// Returns the dashboard.
@@ -16,8 +16,32 @@ pub fn dashboard() -> Dashboard {
         .row("The ten worst", worst())
 }
 
-fn services() -> [Panel; 2] {
+/// Returns a row for each name of a service. `matcher` selects groups.
+pub fn by_name(matcher: &str) -> Panel {
+    let series = |states: &str| format!("heartprobe_services_by_name{{{matcher}, {states}}}");
+    let (up, all) = (series(r#"state="up""#), series(r#"state!="""#));
+    let now = |series: &str| {
+        let per_group = format!("sum without (state) ({series})");
+        format!(
+            "sum by (service) ({})",
+            per_cluster("group, service", &per_group)
+        )
+    };
+    let over_time = |series: &str| format!("sum by (service) (sum_over_time({series}[$__range]))");
+    table(
+        "Services by name",
+        "On how many hosts each service is up now, and for which fraction of the time range it was up. Maintenance is not left out.",
+    )
+    .size(24, 8)
+    .column("Up", COUNT, &now(&up))
+    .column("Hosts", COUNT, &now(&all))
+    .column("Up in the time range", "percentunit", &format!("{} / {}", over_time(&up), over_time(&all)))
+    .sorted_by("Up in the time range")
+}
+
+fn services() -> [Panel; 3] {
     [
+        by_name(r#"group!="""#),
         states(
             "Services that are not up",
             "The highest number of services in each state except up.",

@@ -104,7 +104,7 @@ fn now() -> [Panel; 6] {
     ]
 }
 
-fn members() -> [Panel; 5] {
+fn members() -> [Panel; 6] {
     let not_up = |labels, series| format!("topk(100, {} > 1)", worst_state(labels, series));
     [
         states(
@@ -159,6 +159,7 @@ fn members() -> [Panel; 5] {
                 r#"heartprobe_service_state{group="$group"}"#,
             ),
         ),
+        super::agents::by_name(r#"group="$group""#),
     ]
 }
 

@@ -143,6 +143,7 @@ fn write(
     }
     if has_details {
         services::write(&mut text, snapshot)?;
+        services::write_by_name(&mut text, overview)?;
     }
     let (identity, now) = (snapshot.live.identity.id(), clock::unix_millis() / 1000);
     if has_alerts {

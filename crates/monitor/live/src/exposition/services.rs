@@ -1,4 +1,4 @@
-//! Families with one sample for each service.
+//! Families with samples for each service, or for each name of a service.
 
 use std::io;
 
@@ -7,7 +7,7 @@ use heartprobe_verdicts::verdict::State;
 use probe_common::index::ServiceIndex;
 
 use super::{SampleValue, further_labels, text::Text, up_to_target};
-use crate::{readings::ServiceReading, snapshot::Snapshot};
+use crate::{overview::Overview, readings::ServiceReading, snapshot::Snapshot};
 
 /// A family with one sample for each service.
 struct PerService {
@@ -98,4 +98,29 @@ fn shown(snapshot: &Snapshot<'_>) -> Vec<ServiceIndex> {
         }
         Detail::Groups => Vec::new(),
     }
+}
+
+/// Beyond this many pairs of a name and a group, names probably differ from host to host.
+const MAX_NAMES: usize = 10_000;
+
+/// Writes the counts by name, which a fleet without series for single services also has.
+pub(super) fn write_by_name(text: &mut Text<'_>, overview: &Overview<'_>) -> io::Result<()> {
+    let family = "heartprobe_services_by_name";
+    let help = "Services by group, name and state; states other than up are missing while no service has them.";
+    text.family(family, "gauge", help);
+    let all = overview.services_by_name();
+    if all.len() > MAX_NAMES {
+        return Ok(());
+    }
+    for ((name, group), counts) in &all {
+        let group = &*overview.fleet.groups[*group as usize].name;
+        for state in State::ALL {
+            let count = counts.in_state(state);
+            if count > 0 || state == State::Up {
+                let labels = [("group", group), ("service", name), ("state", state.name())];
+                text.sample(family, labels, count)?;
+            }
+        }
+    }
+    Ok(())
 }
