@@ -26,6 +26,7 @@ use super::{
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   heartprobe report --since 30d
+  heartprobe report --since 7d --service api
   heartprobe report --month 2026-11 --time-zone Europe/Berlin --by site --objective 99.9
   heartprobe report --since 2026-01-01 --until 2026-02-01 --label 'rack=~r7|r8' --csv")]
 pub struct ReportArgs {
@@ -53,6 +54,10 @@ pub struct ReportArgs {
     #[arg(long, value_name = "SELECTOR")]
     label: Vec<String>,
 
+    /// Report this service on the targets that had it, in place of the targets themselves
+    #[arg(long, value_name = "NAME")]
+    service: Option<String>,
+
     /// Also sum by this label, such as site
     #[arg(long, value_name = "LABEL")]
     by: Option<String>,
@@ -70,7 +75,7 @@ pub struct ReportArgs {
     csv: bool,
 
     /// Report every cluster of the archive, in whole days of UTC and without single targets, see docs/archive.md
-    #[arg(long, conflicts_with_all = ["time_zone", "label", "limit"])]
+    #[arg(long, conflicts_with_all = ["time_zone", "label", "limit", "service"])]
     all_clusters: bool,
 
     #[command(flatten)]
@@ -108,6 +113,7 @@ impl ReportArgs {
                 "label",
                 Some(self.label.join(",")).filter(|label| !label.is_empty()),
             ),
+            ("service", self.service),
             ("by", self.by),
             ("objective", self.objective),
             ("limit", self.limit.map(|limit| limit.to_string())),
@@ -244,7 +250,11 @@ fn write(f: &mut fmt::Formatter<'_>, report: &FleetReport) -> fmt::Result {
             |(time, zone)| calendar::format(time.as_millisecond() as u64, zone, "%F %T %Z"),
         )
     });
-    writeln!(f, "{since} to {until}")?;
+    let service = report
+        .service
+        .as_ref()
+        .map(|name| format!("service {name}, "));
+    writeln!(f, "{}{since} to {until}", service.unwrap_or_default())?;
     report
         .missing
         .iter()

@@ -7,6 +7,7 @@ use heartprobe_tests::{
     daemon::{Daemon, State, heartprobe},
     net::Net,
     peer::Host,
+    process::poll,
     require_root,
     service::Service,
 };
@@ -74,4 +75,24 @@ fn service_has_one_row_for_all_its_hosts() {
         daemon.scrape().sum("heartprobe_services_by_name", &labels)
     };
     assert_eq!(["up", "dead"].map(count), [1, 1]);
+
+    let figures = |service: &str| {
+        let report = daemon.json(&format!("report?service={service}"));
+        [&report["target_count"], &report["total"]["outages"]].map(serde_json::Value::as_u64)
+    };
+    let is_recorded = poll(WITHIN, || {
+        (figures("api") == [Some(2), Some(1)]).then_some(())
+    });
+    assert!(is_recorded.is_some(), "{:?}", figures("api"));
+    let (code, report) = ask(&net, "report --service api-log");
+    assert!(
+        code == Some(0) && report[0].starts_with("service api-log, "),
+        "{report:?}"
+    );
+    assert_eq!(figures("api-log"), [Some(3), Some(0)]);
+    let (code, error) = ask(&net, "report --service ap");
+    assert!(
+        code == Some(2) && error[0].contains("had the service \"ap\""),
+        "{error:?}"
+    );
 }

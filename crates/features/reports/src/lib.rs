@@ -23,6 +23,7 @@ use axum::{
 use futures_util::{StreamExt as _, stream};
 use heartprobe_feature::{Feature, FeatureConfig, MonitorHandle};
 use heartprobe_http::problem::Problem;
+use heartprobe_incident_types::Incident;
 use heartprobe_os::clock;
 use heartprobe_web::{
     Routes, WebState,
@@ -88,8 +89,16 @@ async fn get_report(
         costs::is_outage_in(incident, &window) || network::is_degradation_in(incident, &window)
     })
     .await?;
+    let is_of_other_service = |incident: &Incident| {
+        let names = query
+            .service
+            .as_ref()
+            .zip(incident.headline.service.as_ref());
+        names.is_some_and(|(wanted, dead)| wanted != dead)
+    };
     let (outages, degradations): (Vec<_>, Vec<_>) = found
         .into_iter()
+        .filter(|incident| !is_of_other_service(incident))
         .partition(|incident| costs::is_outage_in(incident, &time));
     let cluster = shared.web.cluster.as_ref();
     let monitor = cluster.map(|cluster| cluster.report().monitor);
@@ -110,14 +119,28 @@ async fn get_report(
     label
         .iter()
         .try_for_each(heartprobe_web::api::selection::check_work)?;
-    if let Some(label) = label.filter(|_| report.target_count == 0 && group.is_none()) {
+    let hint = |is_service| {
+        if is_service {
+            "; for the availability of a service, use --service NAME"
+        } else {
+            ""
+        }
+    };
+    if let Some(service) = report.service.as_ref().filter(|_| report.target_count == 0) {
         return Err(Problem::bad_request(format!(
-            "label: no target had {label} in this period"
+            "service: none of these targets had the service {service:?} in this period"
+        )));
+    }
+    if let Some(label) = label.filter(|_| report.target_count == 0 && group.is_none()) {
+        let hint = hint(label.uses_label("service"));
+        return Err(Problem::bad_request(format!(
+            "label: no target had {label} in this period{hint}"
         )));
     }
     if let Some(by) = by.filter(|_| matches!(&*report.zones, [only] if only.zone.is_empty())) {
+        let hint = hint(by == "service");
         return Err(Problem::bad_request(format!(
-            "by: none of these targets has a label {by}"
+            "by: none of these targets has a label {by}{hint}"
         )));
     }
     match (group, format) {

@@ -29,6 +29,8 @@ pub(super) struct ReportQuery {
     pub group: Option<String>,
     /// Only targets while they had these labels.
     pub label: Option<LabelMatchers>,
+    /// The availability of this service, on the targets that had it.
+    pub service: Option<String>,
     /// Also sum by this label.
     pub by: Option<String>,
     /// The availability that is aimed at, in percent.

@@ -175,7 +175,9 @@ pub(super) fn make(
     let settings = live.incidents.settings.load_full();
     let (is_named, levels) = (query.label_filter(), settings.topology.clone());
     let is_needed = move |name: &str| is_named(name) || levels.iter().any(|level| level == name);
-    let history = FleetHistory::read_with_labels(folder, &snapshot, &period.time, now, is_needed)?;
+    let service = query.service.as_deref();
+    let history =
+        FleetHistory::read_with_labels(folder, &snapshot, &period.time, now, service, is_needed)?;
     let mut sums = Sums {
         targets: TargetSums::new(query.row_limit()),
         scopes: Scopes::new(query, &settings.topology),
@@ -219,7 +221,8 @@ pub(super) fn make(
             )
         })
         .collect();
-    in_order.retain(|(_, sum)| query.label.is_none() || query.group.is_some() || sum.targets > 0);
+    let has_all = query.label.is_none() && service.is_none() || query.group.is_some();
+    in_order.retain(|(_, sum)| has_all || sum.targets > 0);
     let mut zones: Vec<_> = zones.into_iter().collect();
     zones.sort_by(|(_, one), (_, other)| {
         one.availability
@@ -231,6 +234,7 @@ pub(super) fn make(
     let report = FleetReport {
         since: time(period.time.start),
         until: time(period.time.end),
+        service: query.service.clone(),
         missing: describe_missing(live, &history, period)?,
         time_zone: calendar::zone_name(&period.zone),
         objective: query.objective,
@@ -252,7 +256,7 @@ pub(super) fn make(
             .collect(),
         incidents: costliest(&outages),
         targets: Vec::new(),
-        network: Some(network(&scopes)),
+        network: service.is_none().then(|| network(&scopes)),
     };
     let rows = targets.into_rows(history, period.remaining, query.objective);
     Ok((report, rows))

@@ -13,6 +13,9 @@ pub struct FleetReport {
     pub since: String,
     /// When it ended.
     pub until: String,
+    /// The service whose availability this is; absent for that of hosts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub service: Option<String>,
     /// Each group, in the order of the configuration, then those that were removed.
     pub groups: Vec<GroupAvailability>,
     /// The targets that were down for longest, and then the others.
@@ -38,7 +41,8 @@ pub struct FleetReport {
     /// The ten outages that took the most time of hosts.
     #[serde(default)]
     pub incidents: Vec<IncidentCost>,
-    /// Delay and loss, which availability does not show. The archive and older monitors lack it.
+    /// Delay and loss, which availability does not show. The report of a service, the archive and
+    /// older monitors lack it.
     #[serde(default)]
     pub network: Option<NetworkReport>,
 }

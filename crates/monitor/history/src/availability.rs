@@ -21,6 +21,7 @@
 
 mod departures;
 pub(super) mod outages;
+mod service;
 mod timelines;
 
 use std::{
@@ -44,6 +45,7 @@ use probe_common::index::TargetIndex;
 
 use self::{
     departures::{Departure, LINGER},
+    service::ServiceHistory,
     timelines::Timelines,
 };
 use super::{
@@ -78,6 +80,8 @@ pub struct FleetHistory {
     coverage: Coverage,
     numbers: TargetNumbers,
     timelines: Timelines,
+    /// If it is set, availability is that of this service, and not that of its hosts.
+    service: Option<ServiceHistory>,
     causes: Vec<Box<str>>,
     cause_numbers: HashMap<Box<str>, u32>,
     /// For each cause, the dead parent that it names.
@@ -110,16 +114,18 @@ impl FleetHistory {
         window: &Range<u64>,
         now: u64,
     ) -> io::Result<Self> {
-        Self::read_with_labels(folder, snapshot, window, now, |_| true)
+        Self::read_with_labels(folder, snapshot, window, now, None, |_| true)
     }
 
     /// Works like [`Self::read`], but past periods have only the labels whose name `is_needed`. A
     /// label that is unique to each host takes more memory than all else that is known of it.
+    /// With a `service`, only the hosts that had it count, each with the states of that service.
     pub fn read_with_labels(
         folder: &Path,
         snapshot: &Snapshot<'_>,
         window: &Range<u64>,
         now: u64,
+        service: Option<&str>,
         is_needed: impl Fn(&str) -> bool + Send + Sync + 'static,
     ) -> io::Result<Self> {
         let board = &snapshot.live.extensions.board::<crate::HistoryBoard>();
@@ -140,6 +146,7 @@ impl FleetHistory {
             coverage: Coverage::default(),
             numbers: TargetNumbers::new(whole.fleet.clone()),
             timelines: Timelines::default(),
+            service: service.map(|name| ServiceHistory::new(name, &whole, snapshot)),
             causes: vec![departures::CAUSE.into()],
             dead_parents: vec![None],
             departures: HashMap::new(),
@@ -185,7 +192,9 @@ impl FleetHistory {
             .collect();
         history.recorded = gaps.gaps_within(0..history.now).collect();
         history.coverage = history.epochs.coverage(window, &history.recorded, now);
-        history.hidden = history.hidden_downtime(snapshot);
+        if service.is_none() {
+            history.hidden = history.hidden_downtime(snapshot);
+        }
         Ok(history)
     }
 
@@ -278,7 +287,8 @@ impl FleetHistory {
     }
 
     fn add(&mut self, event: PastEvent) {
-        if event.service.is_some() || event.is_maintenance() {
+        let wanted = self.service.as_ref().map(|service| &service.name);
+        if event.service.is_some() && event.service.as_ref() != wanted || event.is_maintenance() {
             return;
         }
         let is_cut_off = event.to == Some(State::Unknown) && event.facts.kind.is_cut_off();
@@ -301,6 +311,19 @@ impl FleetHistory {
                 });
         }
         let number = self.numbers.of_event(&event.group, &event.target);
+        let change = StateChange {
+            at: event.time,
+            from: event.from,
+            to,
+            cause,
+        };
+        match &mut self.service {
+            Some(service) if event.service.is_some() => {
+                return service.change(number, change, lapse, &self.gaps);
+            }
+            Some(service) if is_discovered => service.discover(number, event.time),
+            _ => {}
+        }
         let timeline = self.timelines.get_mut(number);
         let left = event
             .from
@@ -326,15 +349,7 @@ impl FleetHistory {
                 at: event.time,
             });
         }
-        timeline.change(
-            StateChange {
-                at: event.time,
-                from: event.from,
-                to,
-                cause,
-            },
-            &self.gaps,
-        );
+        timeline.change(change, &self.gaps);
         if let Some(kind) = lapse {
             timeline.begin_lapse(kind);
         }
@@ -432,8 +447,13 @@ impl FleetHistory {
     /// Returns the timeline of a target whose state is now `state`, and when it was in maintenance. A target that is cut off by a
     /// parent in a timed window is in maintenance, too.
     fn timeline_of(&self, number: u32, state: State) -> (StateTimeline, TimeSet) {
-        let mut timeline = self.timelines.get(number);
-        timeline.end(state, self.now, &self.gaps);
+        let mut timeline = if let Some(service) = &self.service {
+            service.timeline(number, self.now, &self.gaps)
+        } else {
+            let mut timeline = self.timelines.get(number);
+            timeline.end(state, self.now, &self.gaps);
+            timeline
+        };
         if let Some(hidden) = self.hidden.get(&number) {
             timeline.count_as_down(hidden, 0);
         }
@@ -441,6 +461,15 @@ impl FleetHistory {
         let planned = outages.flat_map(|(time, cause)| self.planned[cause as usize].within(time));
         let maintenance = self.spans.maintenance(number).chain(planned).collect();
         (timeline, maintenance)
+    }
+
+    /// Returns from when on the roster knows better than the events what existed. It has no services.
+    fn roster_begun(&self) -> u64 {
+        if self.service.is_some() {
+            u64::MAX
+        } else {
+            self.members.begun
+        }
     }
 
     /// Returns the numbering of targets that cohorts use.
@@ -487,7 +516,7 @@ impl FleetHistory {
         });
         let end = period.end.min(self.member_until(number).unwrap_or(0));
         let period = start..end.max(start);
-        let counted = timeline.count(&period, &self.coverage, &maintenance, self.members.begun);
+        let counted = timeline.count(&period, &self.coverage, &maintenance, self.roster_begun());
         counted.down
     }
 
@@ -501,8 +530,13 @@ impl FleetHistory {
 
     /// Returns each set of targets with the same past, and their state now.
     fn alike_targets(&self, snapshot: &Snapshot<'_>) -> impl Iterator<Item = (State, Vec<u32>)> {
-        let mut has_events = vec![false; self.numbers.len()];
-        let eventful = self.timelines.numbers();
+        // The hosts without the service are in no cohort.
+        let mut has_events = vec![self.service.is_some(); self.numbers.len()];
+        for host in self.service.iter().flat_map(ServiceHistory::hosts) {
+            has_events[host as usize] = false;
+        }
+        let eventful = (self.service.as_ref())
+            .map_or_else(|| self.timelines.numbers(), ServiceHistory::eventful);
         for &number in &eventful {
             has_events[number as usize] = true;
         }
@@ -522,7 +556,7 @@ impl FleetHistory {
 
     fn periods(&self, number: u32, state: State) -> Vec<TargetPeriod<'_>> {
         let (timeline, maintenance) = self.timeline_of(number, state);
-        let counter = timeline.counter(&self.coverage, &maintenance, self.members.begun);
+        let counter = timeline.counter(&self.coverage, &maintenance, self.roster_begun());
         let mut counted_until = 0;
         let periods = self
             .spans

@@ -13,7 +13,7 @@ use heartprobe_fleet::{Fleet, Target, label_texts};
 use heartprobe_live::{shared_fleet::JudgedFleet, snapshot::Snapshot};
 use heartprobe_time::time_set::{TimeSet, overlap};
 use heartprobe_verdicts::{availability::Availability, verdict::State};
-use probe_common::index::TargetIndex;
+use probe_common::index::{ServiceIndex, TargetIndex};
 
 use super::{
     interner::Interner,
@@ -106,6 +106,18 @@ impl WholeFleet {
         match &self.shared {
             Some(judged) => judged.verdicts.get(target).state(),
             None => snapshot.verdict(target).state(),
+        }
+    }
+
+    pub fn service_state(&self, service: ServiceIndex, snapshot: &Snapshot<'_>) -> State {
+        match &self.shared {
+            Some(judged) => judged.service_verdicts.get(service).state(),
+            None => snapshot
+                .live
+                .published
+                .service_verdicts
+                .get(service)
+                .state(),
         }
     }
 }

@@ -175,6 +175,7 @@ pub(super) async fn make(
     let total = clusters.into_iter().next().unwrap_or_default();
     let time = |time| calendar::format(time, &TimeZone::UTC, "%Y-%m-%dT%H:%M:%SZ");
     Ok(FleetReport {
+        service: None,
         since: time(period.time.start),
         until: time(period.time.end),
         missing: (!missing.is_empty()).then(|| missing.join("; ")),

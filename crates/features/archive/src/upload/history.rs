@@ -43,11 +43,12 @@ impl LocalHistory {
             let settings = live.incidents.settings.load_full();
             let topology = settings.topology.clone();
             let is_needed = move |name: &str| topology.iter().any(|level| level == name);
-            let history =
-                match FleetHistory::read_with_labels(&folder, &snapshot, &period, now, is_needed) {
-                    Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-                    history => history?,
-                };
+            let history = match FleetHistory::read_with_labels(
+                &folder, &snapshot, &period, now, None, is_needed,
+            ) {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+                history => history?,
+            };
             let is_recorded = history
                 .observed()
                 .length_within(&(now.saturating_sub(1)..now))

@@ -25,6 +25,7 @@ const FIELDS = [
     ['period', 'Period', 'YYYY-MM, 12h'],
     ['zone', 'Time zone', ''],
     ['label', 'Hosts', 'site=fra'],
+    ['service', 'Service', 'api'],
     ['by', 'Sum by', 'site'],
     ['objective', 'Objective in %', '99.9'],
 ];
@@ -51,10 +52,10 @@ function periodOf({ period, month }) {
  * @returns {Promise<object>}
  */
 async function askReport(view) {
-    const { zone, group, label, by, objective, since, until } = view;
+    const { zone, group, label, service, by, objective, since, until } = view;
     const timeZone = zone || LOCAL_ZONE;
     const period = periodOf(view) ? readPeriod(periodOf(view), timeZone, Date.now()) : { since, until };
-    const parameters = { ...period, time_zone: timeZone, group, label, by, objective };
+    const parameters = { ...period, time_zone: timeZone, group, label, service, by, objective };
     return { ...(await ask('report', { ...parameters, limit: LISTED, graphs: true })), parameters };
 }
 
@@ -82,7 +83,8 @@ export async function load(view) {
  * @param {Record<string, string>} view
  */
 export function show(report, view) {
-    const title = periodOf(view) && !report.mistake ? `Availability: ${periodOf(view)}` : 'Availability';
+    const subject = report.service ? `Availability of ${report.service}` : 'Availability';
+    const title = periodOf(view) && !report.mistake ? `${subject}: ${periodOf(view)}` : subject;
     showParts(page, [
         [title, () => element('h1', {}, title)],
         [location.href, () => periods(view)],
@@ -135,7 +137,8 @@ function form(view, parameters) {
  * @param {Record<string, string>} view
  * @returns {HTMLElement}
  */
-function content({ since, until, time_zone: timeZone, missing, objective, total, target_count: count, zones, groups, targets, incidents, network }, view) {
+function content({ since, until, time_zone: timeZone, missing, objective, total, target_count: count, zones, groups, targets, incidents, network: measured }, view) {
+    const network = measured ?? { incidents: [], scopes: [] };
     const time = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium', timeStyle: 'short', hourCycle: 'h23', timeZone });
     const goal = objective ? `, against an objective of ${objective} %` : '';
     const caveat = network.incidents.length > 0 ? ', with incidents of loss or delay' : '';

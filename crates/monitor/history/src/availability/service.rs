@@ -1,0 +1,113 @@
+//! The past of one service on all its hosts.
+//!
+//! The roster lists only hosts. A host counts while it is listed and has the service, which it has
+//! from the beginning unless an event adds it.
+
+use std::{collections::HashMap, ops::Range};
+
+use heartprobe_live::snapshot::Snapshot;
+use heartprobe_verdicts::{
+    availability::{LapseKind, StateChange, StateTimeline},
+    verdict::State,
+};
+
+use super::timelines::Timelines;
+use crate::cohorts::WholeFleet;
+
+/// The events that add a host and its services lie within this time, ms.
+const SAME_ADDITION: u64 = 10_000;
+
+/// The timelines of one service, by the numbers of its hosts.
+#[derive(Debug)]
+pub(super) struct ServiceHistory {
+    pub name: Box<str>,
+    timelines: Timelines,
+    /// Its state on the hosts that have it now.
+    states: HashMap<u32, State>,
+    /// When discovery added the hosts whose service has not been added yet.
+    discovered: HashMap<u32, u64>,
+}
+
+impl ServiceHistory {
+    pub fn new(name: &str, whole: &WholeFleet, snapshot: &Snapshot<'_>) -> Self {
+        let services = whole.fleet.services();
+        let states = services
+            .filter(|(_, service)| *service.name == *name)
+            .map(|(index, service)| (service.target.0, whole.service_state(index, snapshot)));
+        Self {
+            name: name.into(),
+            timelines: Timelines::default(),
+            states: states.collect(),
+            discovered: HashMap::new(),
+        }
+    }
+
+    /// Notes that discovery has added a host, whose service then has time to start.
+    pub fn discover(&mut self, host: u32, at: u64) {
+        self.discovered.insert(host, at);
+    }
+
+    pub fn change(
+        &mut self,
+        host: u32,
+        change: StateChange,
+        lapse: Option<LapseKind>,
+        gaps: &[Range<u64>],
+    ) {
+        let timeline = self.timelines.get_mut(host);
+        timeline.change(change, gaps);
+        if let Some(kind) = lapse {
+            timeline.begin_lapse(kind);
+        }
+        let discovered = change.from.is_none().then(|| self.discovered.remove(&host));
+        if discovered
+            .flatten()
+            .is_some_and(|at| change.at < at + SAME_ADDITION)
+        {
+            timeline.begin_boot();
+        }
+        if change.to.is_none() {
+            self.timelines.pack(host);
+        }
+    }
+
+    /// Returns the hosts on which the service has events, or is not up now.
+    pub fn eventful(&self) -> Vec<u32> {
+        let not_up = self.states.iter().filter(|&(_, &state)| state != State::Up);
+        let mut hosts = self.timelines.numbers();
+        hosts.extend(not_up.map(|(&host, _)| host));
+        hosts.sort_unstable();
+        hosts.dedup();
+        hosts
+    }
+
+    /// Returns the hosts that have the service now.
+    pub fn hosts(&self) -> impl Iterator<Item = u32> {
+        self.states.keys().copied()
+    }
+
+    /// Returns the timeline of the service on a host, up to `now`.
+    pub fn timeline(&self, host: u32, now: u64, gaps: &[Range<u64>]) -> StateTimeline {
+        let (mut timeline, state) = (self.timelines.get(host), self.states.get(&host));
+        if state.is_none() && timeline.removed().is_none() {
+            // Without an event of its removal, it left while the monitor was stopped.
+            let stop = gaps
+                .iter()
+                .position(|gap| gap.start >= timeline.last_change());
+            if let Some(stop) = stop {
+                let removal = StateChange {
+                    at: gaps[stop].start,
+                    from: Some(State::Up),
+                    to: None,
+                    cause: 0,
+                };
+                timeline.change(removal, &gaps[..stop]);
+            }
+        }
+        timeline.end(state.copied().unwrap_or(State::Up), now, gaps);
+        timeline
+    }
+}
+
+#[cfg(test)]
+mod tests;
