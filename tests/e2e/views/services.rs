@@ -96,3 +96,48 @@ fn service_has_one_row_for_all_its_hosts() {
         "{error:?}"
     );
 }
+
+#[test]
+fn crash_loop_names_its_service_and_is_no_fault_of_the_network() {
+    require_root!();
+    let net = Net::new();
+    let _host = Host::start(&net.fleet, HOSTS[0]);
+    let settings = "session_timeout: 1h, services: [api, db], late_after:";
+    let daemon = Daemon::run(
+        &net.monitor,
+        &fleet(&HOSTS[..1]).replace("late_after:", settings),
+    );
+    let [api, db] =
+        ["api", "db"].map(|name| Service::of(HOSTS[0], name).by_hand().start(&net.fleet));
+    db.beats(2);
+    api.beats(2);
+    daemon.until_state(HOSTS[0], State::Up);
+    for _ in 0..4 {
+        api.send(&api.withhold().with_failure());
+        daemon.until_state(HOSTS[0], State::Zombie);
+        api.beat();
+        daemon.until_state(HOSTS[0], State::Up);
+    }
+    let flapping = || daemon.json("incidents?kind=flapping")["incidents"][0].clone();
+    let has_count = || {
+        flapping()["summary"]
+            .to_string()
+            .contains("; api failed 4 times in ")
+    };
+    assert!(
+        poll(WITHIN, || has_count().then_some(())).is_some(),
+        "{}",
+        daemon.json("incidents")
+    );
+    let detail = daemon.json(&format!("incidents/{}", flapping()["id"].as_str().unwrap()));
+    assert!(
+        detail["first_step"]
+            .to_string()
+            .contains("the service keeps failing"),
+        "{detail}"
+    );
+    assert_eq!(
+        daemon.json("report")["network"]["incidents"],
+        serde_json::json!([])
+    );
+}

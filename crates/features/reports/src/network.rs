@@ -37,7 +37,8 @@ pub(super) fn is_degradation_in(incident: &Incident, window: &Range<u64>) -> boo
             | IncidentKind::Flapping
             | IncidentKind::Disputed
             | IncidentKind::Partition
-    ) && !overlap(&period(incident), window).is_empty()
+    ) && incident.crash_loop.is_none()
+        && !overlap(&period(incident), window).is_empty()
 }
 
 /// Builds this part of the report. Times are in ms since the Unix epoch.

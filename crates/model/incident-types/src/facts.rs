@@ -111,3 +111,14 @@ impl WrittenTime {
         }
     }
 }
+
+/// A service that keeps failing, and so makes its hosts flap.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CrashLoop {
+    /// Its name.
+    pub service: String,
+    /// How often it has failed on the worst host.
+    pub failures: u32,
+    /// The time from the first to the last of these failures, ms.
+    pub millis: u64,
+}

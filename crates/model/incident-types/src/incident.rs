@@ -11,8 +11,8 @@ use heartprobe_fleet::TargetId;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::{
-    IncidentFacts, IncidentKind, IncidentScope, Lack, Measurement, Rule, Severity, Timing,
-    WrittenTime, legacy, release::or_default,
+    CrashLoop, IncidentFacts, IncidentKind, IncidentScope, Lack, Measurement, Rule, Severity,
+    Timing, WrittenTime, legacy, release::or_default,
 };
 
 /// How many members an incident names.
@@ -274,6 +274,9 @@ pub struct Incident {
     /// Whether some paths to its hosts were seen to lose everything.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_dead_paths: bool,
+    /// For flapping: the service that is the reason on most hosts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub crash_loop: Option<CrashLoop>,
     /// For loss or delay in a scope of several sites: the affected ones, the worst first.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub worst_sites: String,
@@ -358,6 +361,7 @@ impl Incident {
             measurement: None,
             is_of_requests: false,
             has_dead_paths: false,
+            crash_loop: None,
             worst_sites: String::new(),
             worst_site: String::new(),
             onset: None,

@@ -33,7 +33,7 @@ mod view;
 
 pub use self::{
     domains::Domains,
-    facts::{IncidentFacts, Lack, Owner, WrittenTime},
+    facts::{CrashLoop, IncidentFacts, Lack, Owner, WrittenTime},
     incident::{Evidence, Headline, Incident, LabelValues, Milestone, Pattern, Reference},
     kind::{IncidentKind, Severity},
     measurement::Measurement,

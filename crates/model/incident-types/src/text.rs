@@ -285,14 +285,23 @@ fn current_cause(headline: &Headline, count: u32, has_total: bool) -> String {
     }
 }
 
-/// Returns `down 8 times in 5 min` or `45 hosts restarted in 12 min`, if that applies.
+/// Returns `down 8 times in 5 min`, `api failed 13 times in 4 min` or `45 hosts restarted in
+/// 12 min`, if that applies.
 fn repeats(incident: &Incident) -> Option<String> {
     let headline = &incident.headline;
-    let minutes = (incident.repeated.saturating_sub(headline.since)).div_ceil(60_000);
-    let time = match minutes {
-        ..120 => format!("{} min", minutes.max(1)),
-        _ => format!("{} h", (minutes + 30) / 60),
+    let length = |millis: u64| match millis.div_ceil(60_000) {
+        minutes @ ..120 => format!("{} min", minutes.max(1)),
+        minutes => format!("{} h", (minutes + 30) / 60),
     };
+    if let Some(crashes) = &incident.crash_loop {
+        let (count, time) = (number(crashes.failures), length(crashes.millis));
+        let bound = if headline.is_single() { "" } else { "up to " };
+        return Some(format!(
+            "{} failed {bound}{count} times in {time}",
+            crashes.service
+        ));
+    }
+    let time = length(incident.repeated.saturating_sub(headline.since));
     (incident.repeats > 0).then(|| match (headline.pattern, &headline.service) {
         (Pattern::Restarts, Some(service)) => {
             format!("{} restarted {service} in {time}", hosts(incident.repeats))

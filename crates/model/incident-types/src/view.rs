@@ -7,7 +7,8 @@ use heartprobe_verdicts::cause::Cause;
 use probe_common::index::TargetIndex;
 
 use crate::{
-    Domains, Edge, IncidentFacts, IncidentKind, Measurement, MeshFindings, Severity, Timing,
+    CrashLoop, Domains, Edge, IncidentFacts, IncidentKind, Measurement, MeshFindings, Severity,
+    Timing,
 };
 
 /// The whole fleet at one moment.
@@ -119,6 +120,11 @@ pub trait FleetView {
     /// Returns whether the loss of these hosts comes from paths that lose everything.
     fn has_dead_paths(&self, _hosts: &[TargetIndex]) -> bool {
         false
+    }
+
+    /// Returns the service that makes a host flap, if one does.
+    fn crash_loop(&self, _host: TargetIndex) -> Option<CrashLoop> {
+        None
     }
 
     /// Returns the faults that features report.

@@ -27,18 +27,31 @@ const MAX_PENALTY: f32 = 4.0;
 /// An entry is removed below this penalty.
 const FORGOTTEN: f32 = 0.1;
 
+/// The outages of a target or service since it last had no penalty.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RecentOutages {
+    /// How many there were.
+    pub count: u32,
+    /// How many of them made it a zombie, which still answers.
+    pub as_zombie: u32,
+    /// When the first began.
+    pub first: Moment,
+    /// When the last began.
+    pub last: Moment,
+}
+
 /// The penalty of one target or service.
 #[derive(Clone, Copy, Debug)]
 struct Penalty {
     value: f32,
-    /// When the penalty had this value.
-    at: Moment,
+    /// The penalty had this value at the last of them.
+    outages: RecentOutages,
     is_flapping: bool,
 }
 
 impl Penalty {
     fn value(&self, now: Moment) -> f32 {
-        let half_lives = now.since(self.at) as f32 / nanos(HALF_LIFE) as f32;
+        let half_lives = now.since(self.outages.last) as f32 / nanos(HALF_LIFE) as f32;
         self.value * (-half_lives).exp2()
     }
 }
@@ -60,18 +73,31 @@ pub fn is_outage([from, to]: [State; 2], cause: &Cause) -> bool {
 }
 
 impl<K: Copy + Eq + Hash> FlapDamping<K> {
-    /// Records an outage at `now`, and returns whether `who` begins to flap.
-    pub fn note_outage(&mut self, who: K, now: Moment) -> bool {
+    /// Records an outage that begins at `now` with `state`, and returns whether `who` begins to flap.
+    pub fn note_outage(&mut self, who: K, state: State, now: Moment) -> bool {
         let penalty = self.0.entry(who).or_insert(Penalty {
             value: 0.0,
-            at: now,
+            outages: RecentOutages {
+                count: 0,
+                as_zombie: 0,
+                first: now,
+                last: now,
+            },
             is_flapping: false,
         });
         let value = (penalty.value(now) + 1.0).min(MAX_PENALTY);
         let begins = !penalty.is_flapping && value > BEGIN;
         *penalty = Penalty {
             value,
-            at: now,
+            outages: RecentOutages {
+                count: penalty.outages.count.saturating_add(1),
+                as_zombie: penalty
+                    .outages
+                    .as_zombie
+                    .saturating_add((state == State::Zombie).into()),
+                first: penalty.outages.first,
+                last: now,
+            },
             is_flapping: penalty.is_flapping || begins,
         };
         begins
@@ -80,6 +106,12 @@ impl<K: Copy + Eq + Hash> FlapDamping<K> {
     /// Returns whether `who` is flapping.
     pub fn is_flapping(&self, who: K) -> bool {
         self.0.get(&who).is_some_and(|penalty| penalty.is_flapping)
+    }
+
+    /// Returns the outages of `who`, if it is flapping.
+    pub fn outages(&self, who: K) -> Option<RecentOutages> {
+        let penalty = self.0.get(&who).filter(|penalty| penalty.is_flapping);
+        penalty.map(|penalty| penalty.outages)
     }
 
     /// Forgets the outages of `who`, and returns whether there were any.
@@ -114,7 +146,9 @@ mod tests {
         let mut damping = FlapDamping::default();
         let outages = 120 / minutes;
         let begins: Vec<_> = (1..=outages)
-            .filter(|outage| damping.note_outage((), Moment(outage * minutes * MINUTE)))
+            .filter(|outage| {
+                damping.note_outage((), State::Dead, Moment(outage * minutes * MINUTE))
+            })
             .collect();
         assert!(begins.len() <= 1, "it begins once");
         let end = outages * minutes;
@@ -139,8 +173,8 @@ mod tests {
     #[test]
     fn old_outages_are_forgotten() {
         let mut damping = FlapDamping::default();
-        damping.note_outage(7, Moment(0));
-        damping.note_outage(8, Moment(20 * MINUTE));
+        damping.note_outage(7, State::Dead, Moment(0));
+        damping.note_outage(8, State::Dead, Moment(20 * MINUTE));
         assert!(damping.settle(Moment(40 * MINUTE), |_| true).is_empty());
         assert_eq!([7, 8].map(|who| damping.remove(who)), [false, true]);
     }

@@ -1,7 +1,7 @@
 //! Targets and services that are flapping.
 
 use std::{
-    collections::HashSet,
+    collections::{HashMap, HashSet},
     hash::Hash,
     sync::{
         Mutex, MutexGuard, PoisonError,
@@ -9,10 +9,12 @@ use std::{
     },
 };
 
+use heartprobe_verdicts::flapping::RecentOutages;
+
 /// The indexes or keys of the flapping targets and services. Only the publisher writes them.
 #[derive(Debug)]
 pub struct Flapping<K> {
-    all: Mutex<HashSet<K>>,
+    all: Mutex<HashMap<K, Option<RecentOutages>>>,
     changes: AtomicU64,
 }
 
@@ -29,18 +31,19 @@ impl<K: Copy + Eq + Hash> Flapping<K> {
     /// Records whether a target or service is flapping.
     pub fn set(&self, who: K, is_flapping: bool) {
         let mut all = self.lock();
-        let has_changed = if is_flapping {
-            all.insert(who)
+        let before = all.len();
+        if is_flapping {
+            all.entry(who).or_default();
         } else {
-            all.remove(&who)
-        };
-        self.changes
-            .fetch_add(has_changed.into(), Ordering::Release);
+            all.remove(&who);
+        }
+        self.count_change(all.len() != before);
     }
 
-    /// Returns a copy of the set, so that the publisher never waits for a reader.
-    pub fn all(&self) -> HashSet<K> {
-        self.lock().clone()
+    /// Records that a target or service is flapping, with these outages.
+    pub fn set_outages(&self, who: K, outages: RecentOutages) {
+        let is_new = self.lock().insert(who, Some(outages)).is_none();
+        self.count_change(is_new);
     }
 
     /// Returns how often the set has changed.
@@ -48,7 +51,22 @@ impl<K: Copy + Eq + Hash> Flapping<K> {
         self.changes.load(Ordering::Acquire)
     }
 
-    fn lock(&self) -> MutexGuard<'_, HashSet<K>> {
+    fn count_change(&self, has_changed: bool) {
+        self.changes
+            .fetch_add(has_changed.into(), Ordering::Release);
+    }
+
+    /// Returns the outages of a target or service that is flapping.
+    pub fn outages(&self, who: K) -> Option<RecentOutages> {
+        *self.lock().get(&who)?
+    }
+
+    /// Returns a copy of the set, so that the publisher never waits for a reader.
+    pub fn all(&self) -> HashSet<K> {
+        self.lock().keys().copied().collect()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, HashMap<K, Option<RecentOutages>>> {
         self.all.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

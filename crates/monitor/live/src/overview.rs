@@ -8,7 +8,7 @@ use std::{
 
 use heartprobe_fleet::{Fleet, ParentState, Service, Target};
 use heartprobe_time::Moment;
-use heartprobe_verdicts::{cause::Cause, verdict::State};
+use heartprobe_verdicts::{cause::Cause, flapping::RecentOutages, verdict::State};
 use probe_common::index::{RowIndex, ServiceIndex, TargetIndex};
 
 use super::{
@@ -271,6 +271,23 @@ impl Overview<'_> {
             services.find(|(_, service)| fleet.service_key(service) == Some(key))
         };
         keys.iter().filter_map(find).collect()
+    }
+
+    /// Returns the service that makes a host flap, and its outages. A host that mostly stops
+    /// answering has none, although its services fail with it.
+    pub fn crash_loop(&self, host: TargetIndex) -> Option<(&Service, RecentOutages)> {
+        let live = self.own.live;
+        let outages = |row: RowIndex, key: u64| match live.shared.get() {
+            None => live.published.flapping.outages(row),
+            Some(shared) => shared.flapping.outages(key),
+        };
+        let key = self.fleet.key_of(self.fleet.target(host)?);
+        outages(RowIndex(host.0), key).filter(|host| host.as_zombie > host.count / 2)?;
+        let services = self.fleet.services_of(host).filter_map(|(index, service)| {
+            let row = live.observed.sessions.row_index(index);
+            Some((service, outages(row, self.fleet.service_key(service)?)?))
+        });
+        services.max_by_key(|(_, outages)| outages.count)
     }
 
     /// Returns the targets of this monitor that some monitors reach and others do not.

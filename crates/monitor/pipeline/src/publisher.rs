@@ -338,7 +338,7 @@ impl Publisher {
         ];
         self.publish_event(&self.fleet, number, states, cause, at);
         if is_outage {
-            self.note_outage(number, at);
+            self.note_outage(number, state, at);
         }
     }
 

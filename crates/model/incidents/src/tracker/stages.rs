@@ -403,6 +403,7 @@ impl Stages {
         let (open, fleet) = (&mut self.ledger.open[at], step.view.fleet());
         members::complete(open, fleet, decision, background, opened, clock);
         figures::note_probes(step, open, &decision.hosts);
+        figures::note_crash_loop(step, open, &decision.hosts);
         figures::name_worst(step, open, &decision.hosts);
         self.inventory.note_paged(decision, clock);
         self.count_removed(&[]);

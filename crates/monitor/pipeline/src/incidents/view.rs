@@ -11,8 +11,8 @@ use std::{
 use heartprobe_cluster::{faults::UNWATCHED_AFTER, outages::OutageBoard};
 use heartprobe_fleet::{Class, Fleet};
 use heartprobe_incidents::{
-    Domains, Edge, Finding, FleetView, HostCondition, IncidentKind, Measurement, MeshFindings,
-    ServiceFault, SharedMembers, Symptom, Timing,
+    CrashLoop, Domains, Edge, Finding, FleetView, HostCondition, IncidentKind, Measurement,
+    MeshFindings, ServiceFault, SharedMembers, Symptom, Timing,
 };
 use heartprobe_live::{
     maintenance::{MaintenanceWindows, window_of_host},
@@ -403,6 +403,15 @@ impl FleetView for LiveView<'_> {
 
     fn has_dead_paths(&self, hosts: &[TargetIndex]) -> bool {
         gray::has_dead_paths(&self.overview, hosts)
+    }
+
+    fn crash_loop(&self, host: TargetIndex) -> Option<CrashLoop> {
+        let (service, outages) = self.overview.crash_loop(host)?;
+        Some(CrashLoop {
+            service: service.name.to_string(),
+            failures: outages.count,
+            millis: outages.last.since(outages.first) / 1_000_000,
+        })
     }
 
     fn cause(&self, host: TargetIndex) -> Option<Cause> {

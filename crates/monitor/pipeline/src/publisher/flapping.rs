@@ -8,18 +8,21 @@ use probe_common::index::RowIndex;
 use super::{LINES, Publisher, TargetOrService};
 
 impl Publisher {
-    /// Records that a target or service went down at `at`.
-    pub(super) fn note_outage(&mut self, number: TargetOrService, at: Moment) {
-        if self.damping.note_outage(number, at) {
-            self.show_flapping(number, true);
+    /// Records that a target or service went down into `state` at `at`.
+    pub(super) fn note_outage(&mut self, number: TargetOrService, state: State, at: Moment) {
+        if self.damping.note_outage(number, state, at) {
             self.new_flapping.push(number);
+        }
+        if let Some(outages) = self.damping.outages(number) {
+            let row = RowIndex(number.row(&self.live));
+            self.live.published.flapping.set_outages(row, outages);
         }
     }
 
     /// Forgets the outages of the previous owner of an index.
     pub(super) fn forget_outages(&mut self, number: TargetOrService) {
         if self.damping.remove(number) {
-            self.show_flapping(number, false);
+            self.show_settled(number);
         }
     }
 
@@ -41,7 +44,7 @@ impl Publisher {
         let settled = damping.settle(now, may_flap);
         self.damping = damping;
         for &number in &settled {
-            self.show_flapping(number, false);
+            self.show_settled(number);
         }
         for (subject, state) in self.logged_part(&settled) {
             tracing::info!(%subject, "{subject} has settled: it is {}", state.name());
@@ -57,8 +60,8 @@ impl Publisher {
         first.filter_map(|&number| Some((number.subject(&self.fleet)?, self.state(number))))
     }
 
-    fn show_flapping(&self, number: TargetOrService, is_flapping: bool) {
+    fn show_settled(&self, number: TargetOrService) {
         let row = RowIndex(number.row(&self.live));
-        self.live.published.flapping.set(row, is_flapping);
+        self.live.published.flapping.set(row, false);
     }
 }

@@ -190,12 +190,11 @@ impl Publisher {
             let may_flap = number
                 .target(fleet)
                 .is_some_and(|host| fleet.class_of(host).flapping);
-            if may_flap
-                && is_outage(states, &cause)
-                && !in_maintenance()
-                && self.shared.damping.note_outage(key, now)
-            {
-                shared.flapping.set(key, true);
+            if may_flap && is_outage(states, &cause) && !in_maintenance() {
+                self.shared.damping.note_outage(key, verdict.state(), now);
+                if let Some(outages) = self.shared.damping.outages(key) {
+                    shared.flapping.set_outages(key, outages);
+                }
             }
             self.publish_shared(judged, number, states.map(Some), verdict);
         }

@@ -105,6 +105,23 @@ pub fn note_probes(step: &Step<'_>, open: &mut OpenIncident, members: &[TargetIn
     }
 }
 
+/// Notes the service that makes most members of an incident flap. It stays when they settle.
+pub fn note_crash_loop(step: &Step<'_>, open: &mut OpenIncident, members: &[TargetIndex]) {
+    if open.headline().kind != IncidentKind::Flapping {
+        return;
+    }
+    let hosts = sample(members, 1);
+    let loops = hosts.iter().filter_map(|&host| step.view.crash_loop(host));
+    let mut loops: Vec<_> = loops.collect();
+    loops.sort_by(|one, other| one.service.cmp(&other.service));
+    let mut by_service = loops.chunk_by(|one, other| one.service == other.service);
+    let most = by_service.find(|alike| 2 * alike.len() > hosts.len());
+    let worst = most.and_then(|alike| alike.iter().max_by_key(|crashes| crashes.failures));
+    if worst.is_some() && worst != open.incident.crash_loop.as_ref() {
+        open.edit().crash_loop = worst.cloned();
+    }
+}
+
 /// Names the sites of these members, the worst first.
 pub fn name_worst(step: &Step<'_>, open: &mut OpenIncident, members: &[TargetIndex]) {
     let kind = open.headline().kind;

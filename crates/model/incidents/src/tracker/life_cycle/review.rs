@@ -159,6 +159,10 @@ fn mark_leaving(
         let hidden = hidden_remainder(known.clocks, open);
         leaving.extend(set_claims(open, hidden, Claim::Leaving));
     }
+    if headline.kind == IncidentKind::Flapping {
+        let members: Vec<_> = open.affected().collect();
+        figures::note_crash_loop(step, open, &members);
+    }
     if matches!(
         headline.kind,
         IncidentKind::Loss | IncidentKind::Mtu | IncidentKind::Slow

@@ -59,6 +59,9 @@ pub(super) fn choose(
         (IncidentKind::Mtu, _) => {
             "Compare the MTU of each link and tunnel on the path, and check that ICMP errors are not filtered."
         }
+        (IncidentKind::Flapping, _) if incident.crash_loop.is_some() => {
+            "The host answers, but the service keeps failing. Read the service's log, and check its last deployment and its memory."
+        }
         (IncidentKind::Flapping, _) => "Look for reboots, a loose cable or a duplicate address.",
         (IncidentKind::Slow, _) => {
             "Check for congestion, a changed route, and CPU and memory load. If the hosts are just distant, raise late_after."
