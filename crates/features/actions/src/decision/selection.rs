@@ -189,7 +189,7 @@ impl Selection {
             let wait = wait.max(u64::from(record.has_flapped) * nanos(FLAPPING_WAIT));
             match since.map(|since| Moment(since.0.saturating_add(wait))) {
                 Some(due) if is_new && now < due => {
-                    self.settled_until = self.settled_until.min(due)
+                    self.settled_until = self.settled_until.min(due);
                 }
                 None if is_new => {}
                 _ => applicants.push(Applicant {

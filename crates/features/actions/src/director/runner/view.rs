@@ -131,11 +131,15 @@ impl<'a> RuleView<'a> {
         } else {
             let services = overview.flapping_services().into_iter();
             let services = services.filter(|(_, service)| rule.scope.has_service(service));
-            let index = |(index, service): (_, &Service)| match rule.is_about_services() {
-                true => SubjectIndex::Service(index),
-                false => SubjectIndex::Target(service.target),
-            };
-            services.map(index).collect()
+            if rule.is_about_services() {
+                services
+                    .map(|(index, _)| SubjectIndex::Service(index))
+                    .collect()
+            } else {
+                services
+                    .map(|(_, service)| SubjectIndex::Target(service.target))
+                    .collect()
+            }
         };
         flapping.retain(|&index| self.covers(index));
         flapping
