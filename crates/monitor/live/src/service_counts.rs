@@ -54,6 +54,16 @@ impl ServiceCounts {
 }
 
 impl Overview<'_> {
+    /// Returns the size of [`Self::services_by_name`], without making it.
+    pub fn count_service_names(&self) -> usize {
+        let fleet = &self.fleet;
+        self.own
+            .live
+            .service_sizes
+            .get(fleet, || sizes(fleet))
+            .len()
+    }
+
     /// Counts services by their name and the number of their group.
     pub fn services_by_name(&self) -> BTreeMap<(Arc<str>, u32), ServiceCounts> {
         let fleet = &self.fleet;

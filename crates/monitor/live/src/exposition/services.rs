@@ -108,11 +108,10 @@ pub(super) fn write_by_name(text: &mut Text<'_>, overview: &Overview<'_>) -> io:
     let family = "heartprobe_services_by_name";
     let help = "Services by group, name and state; states other than up are missing while no service has them.";
     text.family(family, "gauge", help);
-    let all = overview.services_by_name();
-    if all.len() > MAX_NAMES {
+    if overview.count_service_names() > MAX_NAMES {
         return Ok(());
     }
-    for ((name, group), counts) in &all {
+    for ((name, group), counts) in &overview.services_by_name() {
         let group = &*overview.fleet.groups[*group as usize].name;
         for state in State::ALL {
             let count = counts.in_state(state);
