@@ -20,7 +20,6 @@ use heartprobe_time::{Moment, nanos};
 use heartprobe_verdicts::{cause::Cause, verdict::State};
 use probe_common::index::{ServiceIndex, TargetIndex};
 
-use super::observation::MAX_BEAT;
 use crate::ActionRule;
 
 /// What a monitor assumes about a restart that only other monitors have heard of.
@@ -142,6 +141,7 @@ impl<'a> RuleVerdicts<'a> {
     }
 
     /// Returns whether the rule would act on a host if a service without a verdict turned out dead.
+    /// A daily heartbeat is not waited for.
     pub fn has_unheard_service(self, host: TargetIndex) -> bool {
         self.has_service_in(host, &[State::Pending, State::Unknown])
     }
@@ -156,7 +156,7 @@ impl<'a> RuleVerdicts<'a> {
         self.rule.lists(State::Zombie)
             && self.services_of(host).any(|(index, service)| {
                 states.contains(&self.overview.service_verdict(index).state())
-                    && service.policy.limits(0).interval <= nanos(MAX_BEAT)
+                    && !service.policy.limits(0).is_long_session()
             })
     }
 

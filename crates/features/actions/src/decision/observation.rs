@@ -20,7 +20,7 @@ const MARGIN: Duration = Duration::from_secs(1);
 
 /// The longest time that a rule waits for a beat after a gap. A daily backup is unlikely to have beaten during the gap, and the
 /// news of its death must not wait for a day.
-pub const MAX_BEAT: Duration = Duration::from_mins(1);
+const MAX_BEAT: Duration = Duration::from_mins(1);
 
 /// Since when the monitor has observed the targets of its newest fleet.
 #[derive(Debug, Default)]

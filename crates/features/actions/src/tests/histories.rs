@@ -301,7 +301,11 @@ fn renamed_group_keeps_only_its_zombie_out() {
 
 #[test]
 fn changed_rule_keeps_its_zombie_out_unless_it_drops_that_state() {
-    for (states, expected) in [(&[Dead, Zombie][..], &["1"][..]), (&[Dead], &[])] {
+    for (states, expected) in [
+        (&[Dead, Zombie][..], &["1"][..]),
+        (&[Zombie], &["1"]),
+        (&[Dead], &[]),
+    ] {
         let mut pool = Pool::new(balancer());
         pool.set(1, [Zombie, Dead]);
         assert_eq!(pool.active(1), ["1"]);

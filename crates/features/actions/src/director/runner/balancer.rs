@@ -14,7 +14,7 @@ use super::{
     view::{RuleView, SubjectIndex},
 };
 use crate::{
-    Action, Orders,
+    Action, ActionRule, Orders,
     decision::{
         announcements::RuleVerdicts,
         drain::{Health, Placement, Pool},
@@ -67,15 +67,29 @@ impl BalancerWatch {
         self.reconsider();
     }
 
-    /// Returns the watch for a rule that replaces this one. It can tell which hosts are new, and
-    /// keeps the drained hosts out if it `continues`.
-    pub fn successor(&self, continues: bool) -> Self {
-        let mut next = if continues {
-            self.clone()
-        } else {
-            Self::default()
-        };
-        (next.targets, next.is_successor) = (self.targets.clone(), continues);
+    /// Returns the watch for the `new` rule that replaces the `old` one. It can tell which hosts are
+    /// new, and keeps the drained hosts out unless the new rule no longer acts on their state.
+    pub fn successor(&self, old: &ActionRule, new: &ActionRule) -> Self {
+        // A changed `haproxy` rule has another receiver.
+        if old.action.takes_orders() || new.action.takes_orders() {
+            return Self::default();
+        }
+        let mut next = self.clone();
+        for Member {
+            subject, standing, ..
+        } in &mut next.members
+        {
+            let state = match standing.host.health {
+                Health::Zombie => State::Zombie,
+                Health::Dead => State::Dead,
+                _ => continue,
+            };
+            if old.lists(state) && !new.lists(state) {
+                next.active.end(subject);
+                (standing.reason, standing.host.claim) = (None, None);
+            }
+        }
+        next.is_successor = true;
         next.reconsider();
         next
     }

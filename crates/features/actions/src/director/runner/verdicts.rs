@@ -69,16 +69,13 @@ impl VerdictWatch {
         }
     }
 
-    /// Returns the watch for the `new` rule that replaces the `old` one. A changed `haproxy` rule
-    /// has another receiver, and a rule without some state must release its hosts.
+    /// Returns the watch for the `new` rule that replaces the `old` one.
     pub fn successor(&self, old: &ActionRule, new: &ActionRule) -> Self {
         let mut next = Self::new(new);
         if let (Decider::Balancer(last), Decider::Balancer(watch)) =
             (&self.decider, &mut next.decider)
         {
-            let are_servers = !old.action.takes_orders() && !new.action.takes_orders();
-            let keeps_states = old.states.iter().all(|state| new.states.contains(state));
-            *watch = last.successor(are_servers && keeps_states);
+            *watch = last.successor(old, new);
         }
         next
     }
