@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use heartprobe_tests::{
+    behaviour::{answer, silent},
     config::fleet,
     daemon::{Daemon, State, heartprobe},
     net::Net,
@@ -101,7 +102,7 @@ fn service_has_one_row_for_all_its_hosts() {
 fn crash_loop_names_its_service_and_is_no_fault_of_the_network() {
     require_root!();
     let net = Net::new();
-    let _host = Host::start(&net.fleet, HOSTS[0]);
+    let host = Host::start(&net.fleet, HOSTS[0]);
     let settings = "session_timeout: 1h, services: [api, db], late_after:";
     let daemon = Daemon::run(
         &net.monitor,
@@ -139,5 +140,23 @@ fn crash_loop_names_its_service_and_is_no_fault_of_the_network() {
     assert_eq!(
         daemon.json("report")["network"]["incidents"],
         serde_json::json!([])
+    );
+
+    for _ in 0..5 {
+        host.now(silent());
+        daemon.until_state(HOSTS[0], State::Dead);
+        host.now(answer());
+        daemon.until_state(HOSTS[0], State::Up);
+    }
+    let is_cleared = || {
+        flapping()["summary"]
+            .as_str()
+            .filter(|text| !text.contains("api"))
+            .map(drop)
+    };
+    assert!(
+        poll(WITHIN, is_cleared).is_some(),
+        "{}",
+        daemon.json("incidents")
     );
 }

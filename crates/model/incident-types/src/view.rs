@@ -127,6 +127,11 @@ pub trait FleetView {
         None
     }
 
+    /// Returns whether a host flaps mostly because it stops answering.
+    fn flaps_by_silence(&self, _host: TargetIndex) -> bool {
+        false
+    }
+
     /// Returns the faults that features report.
     fn findings(&self) -> Vec<Finding> {
         Vec::new()

@@ -273,19 +273,30 @@ impl Overview<'_> {
         keys.iter().filter_map(find).collect()
     }
 
+    fn outages(&self, row: RowIndex, key: u64) -> Option<RecentOutages> {
+        match self.own.live.shared.get() {
+            None => self.own.live.published.flapping.outages(row),
+            Some(shared) => shared.flapping.outages(key),
+        }
+    }
+
+    /// Returns whether most outages of a host left it a zombie; `None` if it does not flap.
+    pub fn flaps_as_zombie(&self, host: TargetIndex) -> Option<bool> {
+        let key = self.fleet.key_of(self.fleet.target(host)?);
+        let outages = self.outages(RowIndex(host.0), key)?;
+        Some(outages.as_zombie > outages.count / 2)
+    }
+
     /// Returns the service that makes a host flap, and its outages. A host that mostly stops
     /// answering has none, although its services fail with it.
     pub fn crash_loop(&self, host: TargetIndex) -> Option<(&Service, RecentOutages)> {
-        let live = self.own.live;
-        let outages = |row: RowIndex, key: u64| match live.shared.get() {
-            None => live.published.flapping.outages(row),
-            Some(shared) => shared.flapping.outages(key),
-        };
-        let key = self.fleet.key_of(self.fleet.target(host)?);
-        outages(RowIndex(host.0), key).filter(|host| host.as_zombie > host.count / 2)?;
+        self.flaps_as_zombie(host).filter(|&as_zombie| as_zombie)?;
         let services = self.fleet.services_of(host).filter_map(|(index, service)| {
-            let row = live.observed.sessions.row_index(index);
-            Some((service, outages(row, self.fleet.service_key(service)?)?))
+            let row = self.own.live.observed.sessions.row_index(index);
+            Some((
+                service,
+                self.outages(row, self.fleet.service_key(service)?)?,
+            ))
         });
         services.max_by_key(|(_, outages)| outages.count)
     }

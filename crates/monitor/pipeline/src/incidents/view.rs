@@ -414,6 +414,10 @@ impl FleetView for LiveView<'_> {
         })
     }
 
+    fn flaps_by_silence(&self, host: TargetIndex) -> bool {
+        self.overview.flaps_as_zombie(host) == Some(false)
+    }
+
     fn cause(&self, host: TargetIndex) -> Option<Cause> {
         Some(self.overview.target(host)?.cause)
     }

@@ -7,7 +7,7 @@ use heartprobe_fleet::mix;
 use probe_common::index::TargetIndex;
 
 use crate::{
-    HostCondition, IncidentKind, IncidentScope, Measurement, Severity,
+    IncidentKind, IncidentScope, Measurement, Severity,
     loss::RECENT,
     text,
     tracker::{
@@ -117,17 +117,18 @@ pub fn note_crash_loop(step: &Step<'_>, open: &mut OpenIncident, members: &[Targ
     let mut by_service = loops.chunk_by(|one, other| one.service == other.service);
     let most = by_service.find(|alike| 2 * alike.len() > hosts.len());
     let worst = most.and_then(|alike| alike.iter().max_by_key(|crashes| crashes.failures));
-    let flaps = |&host: &TargetIndex| {
-        let condition = step.view.condition(host);
-        matches!(condition, HostCondition::Symptom(symptom) if symptom.kind == IncidentKind::Flapping)
-    };
     let is_news = match (worst, &open.incident.crash_loop) {
         // Each new text is a new series in Prometheus, so a long loop is counted in steps.
         (Some(new), Some(old)) if new.service == old.service => {
             new.failures.abs_diff(old.failures) > old.failures / 20 * 5
         }
         // The hosts now flap for another reason.
-        (None, Some(_)) => hosts.iter().all(flaps) && !hosts.is_empty(),
+        (None, Some(_)) => {
+            let silent = hosts
+                .iter()
+                .filter(|&&host| step.view.flaps_by_silence(host));
+            2 * silent.count() > hosts.len()
+        }
         (new, _) => new.is_some(),
     };
     if is_news {
