@@ -12,6 +12,7 @@ use std::{
     fs,
     panic::resume_unwind,
     path::Path,
+    process::Command,
     sync::{Mutex, PoisonError},
     thread,
     time::{Duration, Instant},
@@ -31,8 +32,17 @@ const POWERED_OFF: Duration = Duration::from_secs(30);
 /// How long to watch after a recovery, for a late page or restart. It exceeds a session.
 const AFTERMATH: Duration = Duration::from_secs(25);
 
+const DELETE_MACHINES: &str = "for state in target/package/trial/guides/*/*/state; do \
+    [ -d $state ] && runc --root $state delete --force machine; done";
+
 /// Plays all events with the programs beside `daemon`, and prints their restarts and pages.
 pub fn run(root: &Path, daemon: &Path) -> Result<()> {
+    // A run that was killed has left its machines running.
+    let _ = printed(
+        Command::new("sh")
+            .current_dir(root)
+            .args(["-c", DELETE_MACHINES]),
+    );
     let folder = workplace(root, "guides")?;
     let sources = Sources {
         root,

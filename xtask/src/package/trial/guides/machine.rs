@@ -187,7 +187,8 @@ impl Machine {
 
     fn shell(&self, script: &str) -> Command {
         let mut runc = self.runc();
-        runc.args(["exec", "--cwd", "/trial", "machine", "sh", "-ec"]);
+        runc.args(["exec", "--cwd", "/trial", "machine"]);
+        runc.args(["timeout", "--kill-after=5", "10m", "sh", "-ec"]);
         runc.arg(format!(". ./steps.sh; {script}"));
         runc
     }

@@ -105,6 +105,7 @@ pub const PLAYS: &[Play] = &[
         &[
             REEXEC,
             event("D-Bus away for 5 s", "pause_dbus", 0, 0),
+            REBOOT,
             close_call("crash", "crash"),
         ],
     ),
