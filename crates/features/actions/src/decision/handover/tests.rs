@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use heartprobe_incidents::{IncidentKind, IncidentScope, Rule};
+use heartprobe_incidents::{IncidentKind, IncidentScope, Lack, Rule};
 use heartprobe_live::{incidents::IncidentBoard, testing::incident};
 
 use super::*;
@@ -57,10 +57,10 @@ fn messages(change: Change) -> [String; 2] {
     [show(Some(&next), Some(&first)), show(None, Some(&next))]
 }
 
-fn make_short(incident: &mut Incident, cause: &str) {
+fn make_short(incident: &mut Incident, lack: Lack) {
     let headline = &mut incident.headline;
     headline.scope = IncidentScope::label("group", "*");
-    (headline.rule, headline.total, headline.cause) = (Rule::MinUp, 0, cause.into());
+    (headline.rule, headline.total, headline.facts.lack) = (Rule::MinUp, 0, Some(lack));
 }
 
 #[test]
@@ -73,8 +73,8 @@ fn same_failure_gets_one_start_and_one_end() {
             (first.affected, first.peak, next.headline.rule) = (900, 900, Rule::StillDown);
         },
         |first, next| {
-            make_short(first, "fewer hosts than min_up work");
-            make_short(next, "3 of 4 hosts working");
+            make_short(first, Lack::TooFew);
+            make_short(next, Lack::TooFew);
         },
     ];
     for change in changes {
@@ -91,8 +91,8 @@ fn news_starts_the_command_again_but_does_not_end_it() {
         |first, _| first.headline.kind = IncidentKind::Loss,
         |first, _| first.headline.pattern = heartprobe_incidents::Pattern::NeverAnswered,
         |first, next| {
-            make_short(first, "fewer hosts than min_up work");
-            make_short(next, "0 of 4 hosts working");
+            make_short(first, Lack::TooFew);
+            make_short(next, Lack::NoneWorking);
         },
     ];
     for change in changes {
