@@ -52,7 +52,7 @@ curl -sS --noproxy '*' --connect-timeout 5 --data-binary "$script" $host:{MANAGE
         let restart = format!("127.0.0.1:{MANAGER_PORT}/restart/${{WHO:-agent}}");
         files.write(
             "systemctl",
-            &format!("#!/bin/sh\ncurl -sS --noproxy '*' {restart}\n"),
+            &format!("#!/bin/sh\n[ $1 = show ] || curl -sS --noproxy '*' {restart}\n"),
         );
         files.write("restart-app", &guide::block("services", "restarter@"));
         files.write("nightly-report", "#!/bin/sh\necho done\n");

@@ -28,7 +28,7 @@ pub use self::{
     http::HttpCheck,
     pid_file::PidFileCheck,
     process::ProcessCheck,
-    systemd::{SystemdCheck, unit_property},
+    systemd::{SystemdCheck, is_starting, unit_property},
     tcp::TcpCheck,
 };
 

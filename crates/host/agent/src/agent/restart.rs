@@ -20,6 +20,8 @@ const DOUBLINGS: u32 = 6;
 pub struct RestartConfig {
     /// What restarts it.
     pub command: CommandCheck,
+    /// The unit that the command restarts, if the key `restart` names it.
+    pub unit: Option<String>,
     /// When.
     pub limits: RestartLimits,
 }

@@ -1,6 +1,6 @@
 //! Checks that a unit of systemd is active, by `systemctl`, which every version of systemd has.
 
-use std::time::Duration;
+use std::{path::Path, time::Duration};
 
 use tokio::time::timeout;
 
@@ -44,6 +44,13 @@ impl SystemdCheck {
         self.unit.ends_with(".target")
             || unit_property(&self.unit, "SubState").await.as_deref() == Some("exited")
     }
+}
+
+/// Returns whether systemd runs, and is starting a unit.
+pub async fn is_starting(unit: &str) -> bool {
+    const STARTING: [&str; 3] = ["start-pre", "start", "start-post"];
+    Path::new("/run/systemd/system").exists()
+        && (unit_property(unit, "SubState").await).is_some_and(|state| STARTING.contains(&&*state))
 }
 
 /// Returns a property of a unit, if systemd can be asked.

@@ -25,12 +25,13 @@ const DEFAULT: RestartLimits = RestartLimits {
 /// Reads a value of `on_failure`.
 pub(super) fn read(field: &Field<'_>) -> Option<RestartConfig> {
     let keys = RestartKeys::read(field)?;
-    let command = match (keys.restart.given(), keys.command.given()) {
+    let (command, unit) = match (keys.restart.given(), keys.command.given()) {
         (Some(unit), None) => {
             let unit = read_name(unit)?;
-            CommandCheck::of(&["systemctl", "--no-ask-password", "restart", "--", unit])
+            let argv = ["systemctl", "--no-ask-password", "restart", "--", unit];
+            (CommandCheck::of(&argv), Some(unit.to_owned()))
         }
-        (None, Some(command)) => read_command(command)?,
+        (None, Some(command)) => (read_command(command)?, None),
         _ => {
             let what = "expected either restart or command, such as {restart: nginx.service}";
             return field.refuse(what);
@@ -43,5 +44,9 @@ pub(super) fn read(field: &Field<'_>) -> Option<RestartConfig> {
         per_hour: keys.per_hour.number_in(COUNTS).unwrap_or(DEFAULT.per_hour),
         min_available_memory: memory.unwrap_or(DEFAULT.min_available_memory),
     };
-    Some(RestartConfig { command, limits })
+    Some(RestartConfig {
+        command,
+        unit,
+        limits,
+    })
 }

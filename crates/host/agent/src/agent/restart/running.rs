@@ -6,17 +6,20 @@ use heartprobe_values::duration::show as show_duration;
 use prometheus::IntCounter;
 use tokio::{
     task::{Id, JoinSet},
-    time::timeout,
+    time::{sleep, timeout},
 };
 
 use super::RestartConfig;
 use crate::{
     agent::service::ServiceWatch,
-    checks::{Failure, Fault},
+    checks::{Failure, Fault, is_starting},
 };
 
 /// How long a restart may take, unless its `wait` is longer.
 const TIME_LIMIT: Duration = Duration::from_mins(10);
+
+/// How often a unit that is starting is looked at.
+const START_POLL: Duration = Duration::from_secs(1);
 
 /// What the log adds when `systemctl` fails. Its exit code does not tell whether it was allowed.
 const SYSTEMD_ADVICE: &str =
@@ -70,11 +73,29 @@ impl RunningRestarts {
 
 /// Runs the command, and logs the first lines of its standard error.
 async fn run(name: String, config: RestartConfig, counters: [IntCounter; 2]) {
-    let RestartConfig { command, limits } = config;
+    let RestartConfig {
+        command,
+        unit,
+        limits,
+    } = config;
+    let limit = limits.wait.max(TIME_LIMIT);
+    // A start that systemd has begun, as after a boot, takes the place of this restart.
+    if let Some(unit) = unit
+        && is_starting(&unit).await
+    {
+        tracing::warn!(service = %name, "{name} is not restarted yet, because systemd is starting {unit}");
+        let started = async {
+            while is_starting(&unit).await {
+                sleep(START_POLL).await;
+            }
+        };
+        if timeout(limit, started).await.is_ok() {
+            return;
+        }
+    }
     let argv = command.argv.join(" ");
     let failures = limits.failures;
     tracing::warn!(service = %name, "restarting {name} by {argv}: at least {failures} checks in a row have failed");
-    let limit = limits.wait.max(TIME_LIMIT);
     let errors = format!("restart of {name}");
     let error = match timeout(limit, command.run_and_log(Some(errors))).await {
         Ok(Ok(())) => None,

@@ -33,6 +33,7 @@ fn at_once() -> ServiceConfig {
 
 fn restarted() -> ServiceConfig {
     let restart = RestartConfig {
+        unit: None,
         command: CommandCheck::of(&["true"]),
         limits: RestartLimits {
             failures: 1,
