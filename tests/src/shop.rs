@@ -69,7 +69,8 @@ impl Shop {
         ));
         lan.ip(&format!("addr add 192.0.2.1/24 dev {SWITCH}"));
         let monitor_machine = plug_in(&lan, "mon-1", "192.0.2.5");
-        let log_server = http::serve(&lan, ([192, 0, 2, 1], LOG_PORT).into(), drop);
+        let log_server =
+            (plan.ships_logs).then(|| http::serve(&lan, ([192, 0, 2, 1], LOG_PORT).into(), drop));
         let hosts = plan.hosts().iter();
         let hosts = hosts
             .map(|name| WebHost::start(name, &lan, &files, plan))
@@ -93,7 +94,7 @@ impl Shop {
             ever_drained: Arc::default(),
             monitor: Some(Process::start(&monitor_machine, &mut run)),
             monitor_machine,
-            log_server: Some(log_server),
+            log_server,
             rack_switch,
             hosts,
             files,

@@ -86,7 +86,7 @@ impl Server {
             return thread::sleep(NAP);
         }
         // A process that is just being forked can still hold the last listener.
-        self.listener = self.listener.take().or_else(|| listen().ok());
+        self.listener = self.listener.take().or_else(|| listen(WEB_PORT, NAP).ok());
         let Some(listener) = &self.listener else {
             return thread::sleep(NAP);
         };
@@ -112,9 +112,10 @@ impl Server {
     }
 }
 
-fn listen() -> io::Result<TcpListener> {
-    let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, WEB_PORT))?;
-    SockRef::from(&listener).set_read_timeout(Some(NAP))?;
+/// Returns a listener whose `accept` waits for at most `patience`.
+pub fn listen(port: u16, patience: Duration) -> io::Result<TcpListener> {
+    let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, port))?;
+    SockRef::from(&listener).set_read_timeout(Some(patience))?;
     Ok(listener)
 }
 

@@ -2,21 +2,20 @@
 
 use std::{
     io::{self, BufReader, Read as _},
-    net::{Ipv4Addr, TcpStream},
+    net::TcpStream,
     sync::{Arc, Mutex},
     thread,
     time::{Duration, Instant},
 };
 
 use super::{
-    application::{Application, Mode, START_TIME, read_head, respond},
+    application::{Application, Mode, START_TIME, listen, read_head, respond},
     files::Files,
     guide,
 };
 use crate::{
-    http,
     net::Namespace,
-    worker::{Worker, locked},
+    worker::{NAP, Worker, locked},
 };
 
 /// `/restart/WHO` restarts the application, and `/run/WHO` runs the body as a script.
@@ -44,15 +43,19 @@ impl Manager {
             files: files.clone(),
         };
         let restarts = host.restarts.clone();
-        let serve = move |stream| {
-            let host = host.clone();
-            thread::spawn(move || host.answer(&stream));
-        };
-        let address = (Ipv4Addr::UNSPECIFIED, MANAGER_PORT).into();
+        // The scripts run in the namespace in which their thread was born.
+        let worker = namespace.enter(|| {
+            let listener = listen(MANAGER_PORT, 10 * NAP).expect("the port is free");
+            Worker::repeat(move || {
+                if let Ok((stream, _)) = listener.accept() {
+                    let host = host.clone();
+                    thread::spawn(move || host.answer(&stream));
+                }
+            })
+        });
         Self {
             restarts,
-            // The scripts run where their thread was born.
-            _worker: namespace.enter(|| http::serve(namespace, address, serve)),
+            _worker: worker,
         }
     }
 
