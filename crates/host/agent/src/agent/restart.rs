@@ -20,7 +20,7 @@ const DOUBLINGS: u32 = 6;
 pub struct RestartConfig {
     /// What restarts it.
     pub command: CommandCheck,
-    /// The unit that the command restarts, if the key `restart` names it.
+    /// The unit that the command restarts, if a start by systemd should be waited for.
     pub unit: Option<String>,
     /// When.
     pub limits: RestartLimits,
@@ -79,6 +79,11 @@ impl RestartHistory {
     /// Notes that a check has passed.
     pub fn pass(&mut self) {
         (self.failed, self.in_vain, self.ended) = (0, 0, None);
+    }
+
+    /// Returns whether the latest restart follows one that has not helped.
+    pub const fn is_repeated(&self) -> bool {
+        self.in_vain > 1
     }
 
     /// Notes that a restart has ended, with or without success.
@@ -174,7 +179,10 @@ mod tests {
             }
             times
         };
-        assert_eq!(restarts(&mut history, 0..1000), [10, 40, 100]);
+        assert_eq!(restarts(&mut history, 0..15), [10]);
+        assert!(!history.is_repeated());
+        assert_eq!(restarts(&mut history, 15..1000), [40, 100]);
+        assert!(history.is_repeated());
         assert_eq!(restarts(&mut history, 3600..3620), [3610]);
 
         history.pass();

@@ -273,7 +273,11 @@ impl ServiceWatch {
             }
             RestartStep::Wait | RestartStep::Restart => {}
         }
-        (step == RestartStep::Restart).then(|| restart.clone())
+        (step == RestartStep::Restart).then(|| RestartConfig {
+            // A start that hangs is waited for only once.
+            unit: (restart.unit.clone()).filter(|_| !watched.restarts.is_repeated()),
+            ..restart.clone()
+        })
     }
 
     /// Logs if its check has not ended for too long.

@@ -12,7 +12,7 @@ use tokio::{
 use super::RestartConfig;
 use crate::{
     agent::service::ServiceWatch,
-    checks::{Failure, Fault, is_starting},
+    checks::{Failure, Fault, is_starting, unit_property},
 };
 
 /// How long a restart may take, unless its `wait` is longer.
@@ -79,7 +79,8 @@ async fn run(name: String, config: RestartConfig, counters: [IntCounter; 2]) {
         limits,
     } = config;
     let limit = limits.wait.max(TIME_LIMIT);
-    // A start that systemd has begun, as after a boot, takes the place of this restart.
+    // A start that systemd has begun, as after a boot, takes the place of this restart,
+    // unless it fails.
     if let Some(unit) = unit
         && is_starting(&unit).await
     {
@@ -89,7 +90,10 @@ async fn run(name: String, config: RestartConfig, counters: [IntCounter; 2]) {
                 sleep(START_POLL).await;
             }
         };
-        if timeout(limit, started).await.is_ok() {
+        // After a timeout, the checks decide again.
+        let _ = timeout(limit, started).await;
+        let state = unit_property(&unit, "ActiveState").await;
+        if !matches!(state.as_deref(), Some("failed" | "inactive")) {
             return;
         }
     }
