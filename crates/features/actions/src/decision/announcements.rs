@@ -25,6 +25,9 @@ use crate::ActionRule;
 /// What a monitor assumes about a restart that only other monitors have heard of.
 const DEFAULT_RESTART_TIME: Duration = Duration::from_mins(5);
 
+/// A service that beats this rarely is not waited for. It is the interval of a session of an hour.
+const RARE_BEATS: Duration = Duration::from_mins(20);
+
 /// The verdicts as one rule sees them.
 #[derive(Clone, Copy)]
 pub struct RuleVerdicts<'a> {
@@ -141,7 +144,6 @@ impl<'a> RuleVerdicts<'a> {
     }
 
     /// Returns whether the rule would act on a host if a service without a verdict turned out dead.
-    /// A daily heartbeat is not waited for.
     pub fn has_unheard_service(self, host: TargetIndex) -> bool {
         self.has_service_in(host, &[State::Pending, State::Unknown])
     }
@@ -155,8 +157,9 @@ impl<'a> RuleVerdicts<'a> {
     fn has_service_in(self, host: TargetIndex, states: &[State]) -> bool {
         self.rule.lists(State::Zombie)
             && self.services_of(host).any(|(index, service)| {
+                let limits = service.policy.limits(0);
                 states.contains(&self.overview.service_verdict(index).state())
-                    && !service.policy.limits(0).is_long_session()
+                    && limits.interval < nanos(RARE_BEATS)
             })
     }
 
