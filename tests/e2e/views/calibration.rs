@@ -326,7 +326,7 @@ fn compare_downtime(
             "report, downtime",
             &scope,
             Some(reported),
-            Some([seconds; 2]),
+            Some(seconds),
             tolerance(0.0, 3.0),
         );
     }

@@ -21,6 +21,9 @@ const DEAD_AFTER: usize = 3;
 /// How long a ping may take to be judged.
 const JUDGED_WITHIN: f64 = TIMEOUT + 1.0;
 
+/// A monitor that has not run for longer forgets the missed pings that it has not counted yet.
+const PAUSE: f64 = 1.0;
+
 #[derive(Clone, Copy)]
 struct Ping {
     time: f64,
@@ -49,7 +52,14 @@ struct HostLog {
     replies: Vec<(f64, Bounds)>,
 }
 
-pub struct Truth(BTreeMap<Ipv4Addr, HostLog>);
+type HostLogs = BTreeMap<Ipv4Addr, HostLog>;
+
+pub struct Truth {
+    hosts: HostLogs,
+    /// The same without the missed pings that a pause excuses; `None` if there was no pause.
+    excused: Option<HostLogs>,
+    pauses: Vec<Bounds>,
+}
 
 /// Returns the round-trip time on the wire, and from the monitor's stamp to the reply's delivery.
 /// They differ much only if the monitor or the line lost its CPU in between.
@@ -131,20 +141,39 @@ fn ranks_beside(rtts: &[Bounds], quantile: f64) -> Option<Bounds> {
     }))
 }
 
+fn host_logs(log: &[LoggedPing], counts: impl Fn(&LoggedPing) -> bool) -> HostLogs {
+    let of_host = |address| {
+        let pings = log.iter().filter(|ping| ping.arrival.host == address);
+        let pings: Vec<_> = pings.filter(|ping| counts(ping)).collect();
+        (address, HostLog::new(&pings))
+    };
+    links::all_hosts()
+        .map(|host| of_host(host.address))
+        .collect()
+}
+
+fn in_scope<'a>(logs: &'a HostLogs, scope: &str) -> Vec<&'a HostLog> {
+    let hosts = links::hosts_of(scope);
+    hosts.map(|host| &logs[&host.address]).collect()
+}
+
 impl Truth {
     pub fn new(log: &[LoggedPing]) -> Self {
-        let of_host = |address| {
-            let pings: Vec<_> = log
-                .iter()
-                .filter(|ping| ping.arrival.host == address)
-                .collect();
-            (address, HostLog::new(&pings))
+        // The monitor sends some ping every 40 ms, so a pause shows as a gap in the log.
+        let times = log.array_windows();
+        let times = times.map(|pair| pair.map(|ping| ping.time.as_secs_f64()));
+        let pauses: Vec<Bounds> = times.filter(|[last, next]| next - last > PAUSE).collect();
+        let is_excused = |ping: &LoggedPing| {
+            let sent = ping.time.as_secs_f64();
+            let lag = Misses::WhileAlive.counted_within();
+            let was_uncounted = |[start, _]: &Bounds| (start - lag..=*start).contains(&sent);
+            rtt(ping).is_none_or(|rtt| rtt[1] > TIMEOUT) && pauses.iter().any(was_uncounted)
         };
-        Self(
-            links::all_hosts()
-                .map(|host| of_host(host.address))
-                .collect(),
-        )
+        Self {
+            hosts: host_logs(log, |_| true),
+            excused: (!pauses.is_empty()).then(|| host_logs(log, |ping| !is_excused(ping))),
+            pauses,
+        }
     }
 
     /// Returns the truths of the way to the hosts and of the way back, each as if it were the whole
@@ -171,9 +200,17 @@ impl Truth {
     }
 
     fn hosts(&self, scope: &str) -> Vec<&HostLog> {
-        links::hosts_of(scope)
-            .map(|host| &self.0[&host.address])
-            .collect()
+        in_scope(&self.hosts, scope)
+    }
+
+    /// Returns the range of a loss, whether or not the monitor has noticed the pauses.
+    fn either_loss(
+        &self,
+        scope: &str,
+        loss: impl Fn(&[&HostLog]) -> Option<Bounds>,
+    ) -> Option<Bounds> {
+        let both = [&self.hosts].into_iter().chain(&self.excused);
+        union(both.filter_map(|logs| loss(&in_scope(logs, scope))))
     }
 
     /// Returns the ranks beside a quantile of the newest replies at these readings. Replies older than
@@ -214,26 +251,24 @@ impl Truth {
 
     /// Returns the loss between two readings.
     pub fn loss(&self, scope: &str, [first, last]: [Bounds; 2], misses: Misses) -> Option<Bounds> {
-        let (hosts, lag) = (self.hosts(scope), misses.counted_within());
-        let windows =
-            edges(first, lag).flat_map(|start| edges(last, lag).map(move |end| (start, end)));
-        union(windows.filter_map(|(start, end)| {
-            loss(
-                hosts
-                    .iter()
-                    .flat_map(|host| host.before(end, misses))
-                    .filter(|ping| ping.time >= start),
-            )
-        }))
+        let lag = misses.counted_within();
+        self.either_loss(scope, |hosts| {
+            let windows =
+                edges(first, lag).flat_map(|start| edges(last, lag).map(move |end| (start, end)));
+            union(windows.filter_map(|(start, end)| {
+                let pings = hosts.iter().flat_map(|host| host.before(end, misses));
+                loss(pings.filter(|ping| ping.time >= start))
+            }))
+        })
     }
 
     /// Returns the loss of a host's last 60 pings.
     pub fn recent_loss(&self, host: &str, at: Bounds) -> Option<Bounds> {
-        let (host, misses) = (self.hosts(host)[0], Misses::WhileAlive);
-        union(
-            edges(at, misses.counted_within())
-                .filter_map(|end| loss(host.before(end, misses).take(60))),
-        )
+        let misses = Misses::WhileAlive;
+        self.either_loss(host, |hosts| {
+            let ends = edges(at, misses.counted_within());
+            union(ends.filter_map(|end| loss(hosts[0].before(end, misses).take(60))))
+        })
     }
 
     /// Returns the jitter of a host's last 90 pings.
@@ -272,15 +307,20 @@ impl Truth {
             .collect()
     }
 
-    /// Returns for how long a host was in outages during a period.
-    pub fn downtime(&self, host: &str, [start, end]: Bounds) -> f64 {
+    /// Returns for how long a host was in outages during a period. A pause may hide its own length,
+    /// and the misses that have to be counted again.
+    pub fn downtime(&self, host: &str, [start, end]: Bounds) -> Bounds {
+        let pauses = self.pauses.iter();
+        let pauses = pauses.filter(|[from, to]| *from < end && start < to + DEAD_AFTER as f64);
+        let hidden: f64 = pauses.map(|[from, to]| to - from + DEAD_AFTER as f64).sum();
         let pairs = self.hosts(host)[0]
             .scheduled
             .array_windows()
             .filter(|[ping, _]| ping.is_in_outage);
-        pairs
+        let seconds: f64 = pairs
             .map(|[ping, next]| next.time.clamp(start, end) - ping.time.clamp(start, end))
-            .sum()
+            .sum();
+        [seconds - hidden, seconds]
     }
 
     /// Counts the replies between two readings whose round-trip time lies in a range. Replies to
