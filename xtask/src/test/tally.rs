@@ -4,6 +4,9 @@ use std::{collections::BTreeMap, fmt};
 
 use super::case::Outcome;
 
+/// How many lines of a failure's message are repeated. The end of a log is often all that is read.
+const REPEATED_LINES: usize = 6;
+
 /// The outcomes so far.
 #[derive(Default)]
 pub struct Tally {
@@ -18,7 +21,14 @@ impl Tally {
         match outcome {
             Outcome::Passed => self.passed += 1,
             Outcome::Skipped(reason) => *self.skipped.entry(reason).or_default() += 1,
-            Outcome::Failed(_) => self.failed.push(test),
+            Outcome::Failed(output) => {
+                let panic = output
+                    .lines()
+                    .skip_while(|line| !line.contains(" panicked at "));
+                let lines = panic.take(REPEATED_LINES);
+                let failure = lines.fold(test, |text, line| format!("{text}\n    {line:.200}"));
+                self.failed.push(failure);
+            }
         }
     }
 
@@ -57,13 +67,17 @@ mod tests {
     fn skips_are_counted_by_reason_and_failures_are_named() {
         let mut tally = Tally::default();
         tally.add("a".into(), Outcome::Passed);
-        tally.add("b".into(), Outcome::Failed(String::new()));
+        tally.add(
+            "b".into(),
+            Outcome::Failed("log\nthread 'b' panicked at b.rs:\nwhy".into()),
+        );
         for reason in ["needs root", "needs nft", "needs root"] {
             tally.add("c".into(), Outcome::Skipped(reason.into()));
         }
         assert_eq!(
             tally.to_string(),
-            "=== 1 skipped: needs nft\n=== 2 skipped: needs root\n=== FAILED: b\n\
+            "=== 1 skipped: needs nft\n=== 2 skipped: needs root\n=== FAILED: b\n    \
+             thread 'b' panicked at b.rs:\n    why\n\
              test result: FAILED. 1 passed; 1 failed; 3 skipped\n"
         );
     }
