@@ -1,0 +1,51 @@
+//! The restarts that agents have reported, on their way from the receiver to the log of actions.
+
+use std::sync::{Mutex, PoisonError};
+
+use heartprobe_fleet::ServiceId;
+
+/// How many reports may wait. Further ones are dropped, as a packet might have been.
+const MAX_WAITING: usize = 100_000;
+
+/// How far a restart has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RestartStep {
+    /// The agent has begun it.
+    Started,
+    /// It has run to its end. The service's checks show whether it helped.
+    Succeeded,
+    /// Its command or systemd reported an error, or it ran out of time.
+    Failed,
+}
+
+/// One step of a restart by `on_failure`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AgentRestart {
+    /// The restarted service.
+    pub service: ServiceId,
+    /// What happened.
+    pub step: RestartStep,
+    /// When it happened, ms since the Unix epoch by the monitor's clock.
+    pub time: u64,
+    /// Tells the restarts of one service apart. All monitors get the same number from the agent.
+    pub number: u64,
+}
+
+/// A queue of reports, which `Extensions::board` returns. A report may be in it several times.
+#[derive(Debug, Default)]
+pub struct AgentRestarts(Mutex<Vec<AgentRestart>>);
+
+impl AgentRestarts {
+    /// Adds a report, unless the queue is full.
+    pub fn push(&self, restart: AgentRestart) {
+        let mut waiting = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if waiting.len() < MAX_WAITING {
+            waiting.push(restart);
+        }
+    }
+
+    /// Removes and returns all reports, oldest first.
+    pub fn take(&self) -> Vec<AgentRestart> {
+        std::mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+}
