@@ -15,6 +15,7 @@ pub fn all() -> Features {
         Box::<heartprobe_reports::Reports>::default(),
         Box::<heartprobe_archive::Archive>::default(),
         Box::<heartprobe_latency::Latency>::default(),
+        Box::<heartprobe_actions::ActionHistory>::default(),
         Box::<heartprobe_actions::Actions>::default(),
         Box::<heartprobe_key_rotation::KeyRotation>::default(),
     ])

@@ -1,5 +1,6 @@
 //! Several monitors that agree.
 
+mod actions;
 mod catching_up;
 mod evidence;
 mod half_broken;

@@ -198,6 +198,7 @@ impl TestArgs {
         let ended = self.end.then(|| now.clone());
         let report = IncidentReport {
             mesh: None,
+            tried: None,
             measurement: None,
             id: "test".to_owned(),
             kind: IncidentKind::Down,

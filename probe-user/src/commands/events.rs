@@ -1,8 +1,7 @@
 //! `heartprobe events`.
 
-use std::{fmt, process::ExitCode, time::Duration};
+use std::{collections::HashSet, fmt, process::ExitCode, time::Duration};
 
-use heartprobe_history::PastEvent;
 use heartprobe_os::{
     program::{refuse, runtime},
     stdout,
@@ -11,7 +10,7 @@ use heartprobe_values::table::{Alignment, write_table};
 use heartprobe_verdicts::verdict::State;
 use heartprobe_web::api::{
     csv::csv,
-    events::{CSV_HEAD, EventPage, csv_row},
+    events::{CSV_HEAD, EventPage, ListedEvent, csv_row},
 };
 use hyper::{Method, body::Bytes};
 use tokio::time::sleep;
@@ -29,7 +28,9 @@ const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
 #[command(after_help = "Examples:
   heartprobe events --since 2h --group web
   heartprobe events --since 2026-01-31T03:00:00Z --until 2026-01-31T04:00:00Z --state dead,zombie
+  heartprobe events --target web-5 --actions
   heartprobe events --follow")]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub struct EventsArgs {
     /// Begin at this time: 2h for two hours ago, 03:12, 2026-01-31 or '2026-01-31 03:00' in local time, or as in RFC 3339
     #[arg(long, value_name = "TIME")]
@@ -54,6 +55,10 @@ pub struct EventsArgs {
     /// Also show the beginning and the end of maintenance. These rows have no group and no states
     #[arg(long, conflicts_with = "state")]
     maintenance: bool,
+
+    /// Also show what rules and agents have done, such as drains and restarts. These rows have no states
+    #[arg(long)]
+    actions: bool,
 
     /// Show at most this many: the newest [default: 100; with --csv all]
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..=1000))]
@@ -83,6 +88,7 @@ impl EventsArgs {
             let filters = [
                 ("limit", limit.map(|limit| limit.to_string())),
                 ("maintenance", self.maintenance.then(|| "true".to_owned())),
+                ("actions", self.actions.then(|| "true".to_owned())),
                 ("since", since.map(str::to_owned)),
                 ("until", until.clone()),
                 ("group", self.group.clone()),
@@ -134,32 +140,58 @@ async fn print_pages(
     }
 }
 
+/// Tells the new events of a page from those of earlier pages.
+#[derive(Default)]
+pub struct PrintedEvents {
+    last_id: u64,
+    /// Steps of actions have no rising ids, and can arrive late from another monitor.
+    actions: HashSet<String>,
+    /// The time of the oldest event on the first page. Earlier steps were not wanted.
+    start: Option<u64>,
+}
+
+impl PrintedEvents {
+    /// Returns the events of a page that no earlier page had.
+    pub fn add(&mut self, mut page: Vec<ListedEvent>) -> Vec<ListedEvent> {
+        let oldest = page.last().map_or(0, |listed| listed.event.time);
+        let start = *self.start.get_or_insert(oldest);
+        let steps = page.iter().filter_map(|listed| listed.action.as_ref());
+        let known = std::mem::replace(
+            &mut self.actions,
+            steps.map(|step| step.id.clone()).collect(),
+        );
+        page.retain(|listed| match &listed.action {
+            Some(step) => listed.event.time >= start && !known.contains(&step.id),
+            None => listed.event.id > self.last_id,
+        });
+        let ids = page.iter().map(|listed| listed.event.id);
+        self.last_id = ids.fold(self.last_id, u64::max);
+        page
+    }
+}
+
 /// Prints events until it is interrupted.
 async fn follow(api: &ApiArgs, first: &str, next: &str) -> anyhow::Result<ExitCode> {
-    let (mut path, mut last) = (first, 0);
+    let (mut path, mut printed) = (first, PrintedEvents::default());
     loop {
-        let page: EventPage = match api.ask(Method::GET, path, Bytes::new()).await? {
+        let page: EventPage<ListedEvent> = match api.ask(Method::GET, path, Bytes::new()).await? {
             Ok(answer) => read(&answer)?,
             Err(code) => return Ok(code),
         };
-        let events = page.events.into_iter().filter(|event| event.id > last);
-        let events: Vec<_> = events.collect();
-        if let Some(highest) = events.iter().map(|event| event.id).max() {
-            last = highest;
-            if api.is_json() {
-                for event in events.iter().rev() {
-                    stdout::line(serde_json::to_string(event)?)?;
-                }
-            } else {
-                stdout::print(text(&events))?;
+        let events = printed.add(page.events);
+        if api.is_json() {
+            for event in events.iter().rev() {
+                stdout::line(serde_json::to_string(event)?)?;
             }
+        } else {
+            stdout::print(text(&events))?;
         }
         path = next;
         sleep(FOLLOW_INTERVAL).await;
     }
 }
 
-fn list(page: &EventPage) -> (String, bool) {
+fn list(page: &EventPage<ListedEvent>) -> (String, bool) {
     let missing = page.missing.as_ref();
     let missing = missing.map_or_else(String::new, |missing| format!("{missing}\n"));
     if page.events.is_empty() {
@@ -174,25 +206,30 @@ fn list(page: &EventPage) -> (String, bool) {
 }
 
 /// Returns them as people read them: the newest last.
-fn text(events: &[PastEvent]) -> String {
+fn text(events: &[ListedEvent]) -> String {
     let name = |state: Option<State>| state.map_or("-", State::name);
-    let rows = events.iter().rev().map(|event| {
-        let service = event.service.iter().map(|service| format!(" {service}"));
-        [
-            humantime::format_rfc3339_seconds(event.happened()).to_string(),
-            event.group.to_string(),
-            format!("{}{}", event.target, service.collect::<String>()),
-            // The same state again is a trace, not another death.
-            if event.is_maintenance() {
-                "maintenance".to_owned()
-            } else if event.from == event.to {
-                format!("still {}", name(event.to))
-            } else {
-                format!("{} -> {}", name(event.from), name(event.to))
-            },
-            event.cause.to_string(),
-        ]
-    });
+    let rows = events
+        .iter()
+        .rev()
+        .map(|ListedEvent { event, action, .. }| {
+            let service = event.service.iter().map(|service| format!(" {service}"));
+            [
+                humantime::format_rfc3339_seconds(event.happened()).to_string(),
+                event.group.to_string(),
+                format!("{}{}", event.target, service.collect::<String>()),
+                // The same state again is a trace, not another death.
+                if action.is_some() {
+                    "action".to_owned()
+                } else if event.is_maintenance() {
+                    "maintenance".to_owned()
+                } else if event.from == event.to {
+                    format!("still {}", name(event.to))
+                } else {
+                    format!("{} -> {}", name(event.from), name(event.to))
+                },
+                event.cause.to_string(),
+            ]
+        });
     let rows: Vec<_> = rows.collect();
     fmt::from_fn(|f| write_table(f, &rows, Alignment::Left)).to_string()
 }

@@ -6,7 +6,10 @@ use heartprobe_incidents::text::number;
 use heartprobe_values::table::{Alignment, write_table};
 use heartprobe_web::api::services::{ServicePage, names::ServiceNamePage};
 
-use super::api::{ApiArgs, query};
+use super::{
+    api::{ApiArgs, query},
+    words,
+};
 
 /// Show on how many hosts each service is up, or the hosts of one service
 #[derive(Debug, clap::Args)]
@@ -74,12 +77,14 @@ fn hosts(page: &ServicePage) -> String {
         } else {
             ""
         };
+        let effects = words::effects(&service.actions);
+        let why: Vec<_> = [verdict.cause.clone()].into_iter().chain(effects).collect();
         [
             service.id.group.to_string(),
             service.id.target.to_string(),
             verdict.state.clone(),
             humantime::format_duration(age).to_string(),
-            format!("{flapping}{}", verdict.cause),
+            format!("{flapping}{}", why.join("; ")),
         ]
     });
     table(

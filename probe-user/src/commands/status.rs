@@ -1,5 +1,6 @@
 //! `heartprobe status`.
 
+mod actions;
 mod clusters;
 mod headlines;
 mod previous_key;
@@ -348,16 +349,10 @@ fn other_notes(fleet: &FleetSummary, monitor: &str) -> impl Iterator<Item = Stri
         .cloned()
         .chain(omitted);
     let archive = clusters::archive_problem(fleet);
-    let limits = fleet.features.get("actions_limited");
-    let limits = limits
-        .and_then(|notes| notes.as_array())
-        .into_iter()
-        .flatten();
-    let limits = limits.filter_map(|note| note.as_str().map(str::to_owned));
     failures
         .chain(lists)
         .chain(fleet.unwatched_services.iter().cloned())
-        .chain(limits)
+        .chain(actions::notes(fleet))
         .chain(notes)
         .chain(archive)
 }

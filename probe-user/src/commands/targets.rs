@@ -13,7 +13,6 @@ use heartprobe_web::api::{
     targets::{TargetPage, TargetSummary},
 };
 use hyper::{Method, body::Bytes};
-use jiff::{Timestamp, ZonedDateTime};
 
 use super::{
     api::{ApiArgs, ApiClient, query, read},
@@ -218,19 +217,9 @@ pub fn why_with_paging(target: &TargetSummary) -> String {
     }
 }
 
-/// Says whether a host has paged. The time is local, and has its date unless that is today's.
+/// Says whether a host has paged.
 pub fn paging_sentence(paging: &PagingReport) -> String {
-    let now = ZonedDateTime::now();
-    paging.sentence(|time| {
-        let time = time.parse::<Timestamp>().unwrap_or_default();
-        let time = time.to_zoned_datetime(now.time_zone().clone());
-        let format = if time.date() == now.date() {
-            "%R"
-        } else {
-            "%F %R"
-        };
-        time.strftime(format).to_string()
-    })
+    paging.sentence(words::local_time)
 }
 
 /// Returns why a target is in its state, and what else matters at once: first what explains the rest, because the end may be cut.
@@ -249,5 +238,6 @@ pub fn why(target: &TargetSummary) -> String {
     let parts = [maintenance, loss, mtu, flapping, cause]
         .into_iter()
         .flatten();
+    let parts = parts.chain(words::effects(&target.actions));
     parts.collect::<Vec<_>>().join("; ")
 }

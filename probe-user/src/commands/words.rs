@@ -1,11 +1,31 @@
 //! Wording that several commands share.
 
 use heartprobe_incidents::text;
+use heartprobe_live::actions::effects::ActionEffect;
+use jiff::{Timestamp, ZonedDateTime};
 
 /// Returns a number with its noun, such as `1 group` or `2 groups`.
 pub fn counted(count: usize, noun: &str) -> String {
     let plural = if count == 1 { "" } else { "s" };
     format!("{} {noun}{plural}", text::number(count as u32))
+}
+
+/// Writes a time of the API in local time, with its date unless that is today's.
+pub fn local_time(time: &str) -> String {
+    let now = ZonedDateTime::now();
+    let time = time.parse::<Timestamp>().unwrap_or_default();
+    let time = time.to_zoned_datetime(now.time_zone().clone());
+    let format = if time.date() == now.date() {
+        "%R"
+    } else {
+        "%F %R"
+    };
+    time.strftime(format).to_string()
+}
+
+/// Returns a sentence for each rule in effect.
+pub fn effects(effects: &[ActionEffect]) -> impl Iterator<Item = String> {
+    effects.iter().map(|effect| effect.sentence(local_time))
 }
 
 /// Formats seconds as milliseconds, without the unit.

@@ -550,7 +550,7 @@ fn limit_holds_when_a_rack_dies() {
     for host in &HOSTS[..2] {
         daemon.until_state(host, State::Dead);
     }
-    daemon.until_logged("at_most 30% of group web is reached; 1 more");
+    daemon.until_logged("at_most 30% of group web is reached; not acting on 1 host");
     let drain = [("rule", "drain")];
     let left_alone = [("rule", "drain"), ("limit", "at_most")];
     let scrape = daemon.until("the order is carried out", after(4), |scrape| {

@@ -43,6 +43,9 @@ fn deadlock_is_drained_and_restarted_without_a_page_and_runs_no_job() {
     assert!(shop.hosts[1].runs_job());
     assert_eq!(shop.restarted(), ["web-2"]);
     assert_eq!(shop.pages(), NONE);
+    let history = shop.run_on_monitor("heartprobe events --target web-2 --actions");
+    let steps = ["drained by rule drain", "rule restart runs its command"];
+    assert!(steps.iter().all(|step| history.contains(step)), "{history}");
 }
 
 #[test]
@@ -135,12 +138,15 @@ fn host_in_a_window_serves_again_when_the_other_fails() {
     let shop = play(ShopEvent::FailureBesideWindow);
     until_drained(&shop, &["web-2"]);
     assert_eq!(shop.ever_drained()[0], "web-1");
+    let rows = shop.run_on_monitor("heartprobe targets web-1");
+    assert!(rows.contains("rule drain held back by at_most"), "{rows}");
     // This is what nginx answers for a dead application.
     shop.set(1, Mode::Failing(502));
     let restart = "HEARTPROBE_ADDRESS=192.0.2.12 restart-app";
     assert_eq!(shop.run_on_monitor(restart), "");
     assert_eq!(shop.restarted(), ["web-2"]);
     until_drained(&shop, &["web-1"]);
+    assert!(shop.status().contains("up but drained: web-1\n"));
 }
 
 #[test]

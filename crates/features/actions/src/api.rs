@@ -4,5 +4,5 @@ pub mod consul;
 pub mod control;
 pub mod health;
 pub mod health_status;
-pub mod limits;
+pub mod notes;
 pub mod receipts;

@@ -4,6 +4,7 @@
 
 mod dispatch;
 mod evidence;
+mod readers;
 pub mod runner;
 pub mod watchdog;
 
@@ -37,7 +38,6 @@ use tokio::{
 
 use crate::{
     Action, ActionRule, ActionRules, ActionStorage, DeliveryError, Trigger, Webhook,
-    api::limits::ReachedLimits,
     decision::{
         observation::Observation,
         parent_returns::ParentReturns,
@@ -276,6 +276,7 @@ impl Director {
             live: self.options.live.clone(),
             targets: runner.rule_targets.clone(),
             metrics: self.metrics.clone(),
+            failure: runner.server_failure.clone(),
         };
         let server = rule.action.kind().server(context).filter(|_| !rule.dry_run);
         let server =
@@ -329,7 +330,7 @@ impl Director {
         });
         if is_held {
             self.runners.iter_mut().for_each(RuleRunner::pause);
-            self.show_limits();
+            self.publish_effects();
             self.last_poll = (0, Moment(0));
             self.start_orders(None, now);
             return;
@@ -402,18 +403,12 @@ impl Director {
                 has_new_start |= runner.server.is_none();
             }
         }
-        self.show_limits();
+        self.publish_effects();
         // After a kill, the monitor could not end an action that it does not remember.
         if has_new_start {
             self.save();
             self.storage.flush();
         }
-    }
-
-    fn show_limits(&self) {
-        let notes = self.runners.iter().flat_map(RuleRunner::limit_notes);
-        let board = self.options.live.extensions.board::<ReachedLimits>();
-        board.set(notes.cloned().collect());
     }
 
     /// Logs when an operator holds all actions, and when they go on.

@@ -20,7 +20,7 @@ use tokio::runtime::Handle;
 
 use crate::{
     ActionRules,
-    api::{control, health, limits::ReachedLimits, receipts::Receipts},
+    api::{control, health, notes::ActionNotes, receipts::Receipts},
     config::{self, ActionSettings},
     director::{ActionOptions, Director, runner::AbortOnDrop, watchdog::Watchdog},
     orders::{shared_orders::SharedOrders, storage},
@@ -67,8 +67,7 @@ impl Feature for Actions {
                 live.maintenance.clone(),
             ));
             live.extensions.add(receipts.clone());
-            live.extensions
-                .add(live.extensions.board::<ReachedLimits>());
+            live.extensions.add(live.extensions.board::<ActionNotes>());
             self.receipts = Some(receipts);
             let options = ActionOptions {
                 live,

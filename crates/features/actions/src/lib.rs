@@ -10,6 +10,7 @@
 //! | `orders` | Which order is due, and how does it survive a restart or a change of leader? |
 //! | `kinds` | How is an order carried out: by a command, a webhook, DNS, a file or HAProxy? |
 //! | `director` | Which thread drives the rules, and hands values between these parts? |
+//! | `history` | What has been done, and how do a later run and other monitors learn of it? |
 //! | `api` | What can other programs ask, or hold, by HTTP? |
 //!
 //! The modules of `decision` and [`Orders`] are pure: they do no I/O and have no clock. The director has its
@@ -23,6 +24,7 @@ mod decision;
 mod director;
 mod error;
 mod feature;
+mod history;
 mod kinds;
 pub mod metrics;
 mod orders;
@@ -42,6 +44,7 @@ pub use self::{
     },
     error::ActionError,
     feature::Actions,
+    history::ActionHistory,
     kinds::{
         agent_check::AgentCheck,
         command::{ActionCommand, SimulatedCommands},

@@ -2,7 +2,8 @@
 
 mod histories;
 mod named_services;
-mod pool;
+pub mod pool;
+mod recorded;
 mod serving;
 mod small_groups;
 

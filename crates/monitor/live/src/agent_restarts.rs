@@ -3,6 +3,7 @@
 use std::sync::{Mutex, PoisonError};
 
 use heartprobe_fleet::ServiceId;
+use tokio::sync::Notify;
 
 /// How many reports may wait. Further ones are dropped, as a packet might have been.
 const MAX_WAITING: usize = 100_000;
@@ -33,19 +34,28 @@ pub struct AgentRestart {
 
 /// A queue of reports, which `Extensions::board` returns. A report may be in it several times.
 #[derive(Debug, Default)]
-pub struct AgentRestarts(Mutex<Vec<AgentRestart>>);
+pub struct AgentRestarts {
+    waiting: Mutex<Vec<AgentRestart>>,
+    added: Notify,
+}
 
 impl AgentRestarts {
     /// Adds a report, unless the queue is full.
     pub fn push(&self, restart: AgentRestart) {
-        let mut waiting = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
         if waiting.len() < MAX_WAITING {
             waiting.push(restart);
         }
+        self.added.notify_one();
+    }
+
+    /// Waits until a report may have been added.
+    pub async fn until_added(&self) {
+        self.added.notified().await;
     }
 
     /// Removes and returns all reports, oldest first.
     pub fn take(&self) -> Vec<AgentRestart> {
-        std::mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut self.waiting.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }

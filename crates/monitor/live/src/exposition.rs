@@ -153,7 +153,7 @@ fn write(
         beats(&mut text, received)?;
         mass_failures(&mut text, snapshot)?;
         let incidents = snapshot.live.incidents.scrape();
-        incidents::write(&mut text, &incidents)?;
+        incidents::write(&mut text, &incidents, snapshot.live)?;
         incidents::write_reported(&mut text, &incidents, &identity, now)?;
     }
     for extension in snapshot.live.extensions.all().iter() {

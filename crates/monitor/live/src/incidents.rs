@@ -17,7 +17,7 @@ use std::{
 use arc_swap::ArcSwap;
 use heartprobe_fleet::Fleet;
 use heartprobe_incident_types::{
-    Domains, Headline, Incident, IncidentSettings, PagingIndex, Release,
+    Domains, Headline, Incident, IncidentSettings, PagingIndex, Release, text::Locale,
 };
 use heartprobe_net::network::Network;
 use heartprobe_os::clock;
@@ -64,6 +64,8 @@ pub struct IncidentBoard {
     pub max_archive_bytes: Arc<OnceLock<u64>>,
     /// The address of the monitor's page, with which the links of incidents begin.
     pub page_url: OnceLock<String>,
+    /// Has the time zone of summaries.
+    pub locale: OnceLock<Locale>,
     /// The oldest release that must be able to read the storage after a rollback.
     pub readable_by: OnceLock<Release>,
     current: watch::Sender<Arc<Incidents>>,

@@ -5,6 +5,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod actions;
 pub mod agent_restarts;
 pub mod causes;
 pub mod delivery;

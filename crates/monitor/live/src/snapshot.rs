@@ -17,6 +17,7 @@ use probe_common::{
 };
 
 use crate::{
+    actions::ActionBoard,
     causes::Causes,
     disputes::Disputes,
     events::Events,
@@ -53,6 +54,8 @@ pub struct Live {
     pub last_whole_maintenance: ArcSwap<TargetsInMaintenance>,
     /// The incidents. Their tracker writes them, and other monitors announce theirs.
     pub incidents: Arc<IncidentBoard>,
+    /// What actions have done, and which rules are in effect.
+    pub actions: Arc<ActionBoard>,
     /// The identity of this monitor's cluster, or its own outside of a cluster.
     pub identity: Arc<ClusterIdentity>,
     /// The monitor's ports, set when its sockets are open.
@@ -157,6 +160,7 @@ impl Live {
             last_maintenance: ArcSwap::default(),
             last_whole_maintenance: ArcSwap::default(),
             incidents: Arc::default(),
+            actions: Arc::default(),
             identity: Arc::default(),
             ports: OnceLock::new(),
             events: Events::default(),

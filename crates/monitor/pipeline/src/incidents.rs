@@ -87,6 +87,7 @@ pub async fn start(
     let (saved, paths) = saved.map(|saved| (saved.incidents, saved.paths)).unzip();
     let ids = ended.iter().map(|incident| incident.headline.id.clone());
     live.incidents.page_url.get_or_init(|| locale.url.clone());
+    live.incidents.locale.get_or_init(|| locale.clone());
     let tracker = Tracker::new(locale, saved, ids.collect());
     live.incidents.publish(tracker.open(), ended);
     let storage = folder

@@ -1,5 +1,6 @@
 //! `/api/v1`: answers in JSON, for programs. Errors are problem details (RFC 9457), and times are written as in RFC 3339.
 
+pub mod actions;
 pub mod cluster;
 mod common;
 pub mod csv;

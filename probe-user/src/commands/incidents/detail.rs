@@ -73,6 +73,11 @@ fn facts(incident: &IncidentDetail, now: &ZonedDateTime) -> Vec<[String; 2]> {
     );
     let facts = [
         ("first step", incident.first_step.clone()),
+        (
+            "tried",
+            (report.tried.as_ref())
+                .map(|tried| tried.sentence(|time| local(time, now).strftime("%R").to_string())),
+        ),
         ("id", Some(report.id.clone())),
         ("kind", Some(report.kind.name().to_owned())),
         (
@@ -125,8 +130,18 @@ fn timeline(incident: &IncidentDetail, now: &ZonedDateTime) -> Vec<[String; 2]> 
     let events = [(&report.since, first.to_owned())]
         .into_iter()
         .chain(milestones)
+        .chain(
+            incident
+                .actions
+                .iter()
+                .map(|action| (&action.time, action.text.clone())),
+        )
         .chain(report.ended.iter().map(|time| (time, "closed".to_owned())));
+    let mut events: Vec<_> = events.collect();
+    // Times in this form sort as text.
+    events.sort_by_key(|&(time, _)| time);
     events
+        .into_iter()
         .map(|(time, event)| [local(time, now).strftime("%F %T").to_string(), event])
         .collect()
 }
@@ -162,6 +177,11 @@ mod tests {
             ]))
             .unwrap(),
             timeline: from_value(json!([{"time": "2026-12-23T04:26:41Z", "affected": 80}])).unwrap(),
+            actions: from_value(json!([{
+                "time": "2026-12-23T04:26:40.500Z", "rule": "drain", "method": "drain", "step": "started", "hosts": 1,
+                "text": "web-1: drained by rule drain",
+            }]))
+            .unwrap(),
             selector: Vec::new(),
             first_step: Some("Check tor-r7.".into()),
         };
@@ -183,6 +203,7 @@ shared labels  kind=edge, rack=r7, site=fra "1"
 page           http://mon-1:9862/incidents/a1
 
 2026-12-23 05:26:40  first symptom
+2026-12-23 05:26:40  web-1: drained by rule drain
 2026-12-23 05:26:41  opened: 80 affected
 
 state now  host           why

@@ -3,6 +3,8 @@
 use heartprobe_live::incidents::report::IncidentReport;
 use heartprobe_web::api::summary::FleetSummary;
 
+use crate::commands::words::local_time;
+
 /// How many incidents are named where lines are scarce, and how many older ones follow the new ones elsewhere.
 const FEW: usize = 3;
 
@@ -34,7 +36,11 @@ fn lines(incidents: &[&IncidentReport], most: usize, monitor: &str) -> Vec<Strin
     let (named, others) = incidents.split_at(most.min(incidents.len()));
     let more = (!others.is_empty())
         .then(|| format!("and {} more: heartprobe incidents{monitor}", others.len()));
-    named.iter().copied().map(line).chain(more).collect()
+    let named = named.iter().map(|incident| match &incident.tried {
+        Some(tried) => format!("{}; {}", line(incident), tried.sentence(local_time)),
+        None => line(incident),
+    });
+    named.chain(more).collect()
 }
 
 /// Returns the first few incidents, a sentence each. Commands have the options `monitor`, which lead to the same monitor.

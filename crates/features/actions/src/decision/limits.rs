@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use heartprobe_live::events::Subject;
+use heartprobe_live::{actions::effects::RuleLimit, events::Subject};
 use heartprobe_time::Moment;
 
 const MINUTE: Duration = Duration::from_mins(1);
@@ -53,6 +53,23 @@ pub struct Decision {
     pub none_up: BTreeSet<Arc<str>>,
     /// How many more wait because of `per_minute`.
     pub over_per_minute: usize,
+    /// The subjects that these figures count.
+    pub held_back: Vec<(Subject, RuleLimit)>,
+}
+
+impl Decision {
+    /// Notes that a limit keeps the rule from acting on a subject.
+    pub fn hold_back(&mut self, subject: &Subject, limit: RuleLimit) {
+        let group = &subject.target().group;
+        match limit {
+            RuleLimit::PerMinute => self.over_per_minute += 1,
+            _ => *self.over_at_most.entry(group.clone()).or_default() += 1,
+        }
+        if limit == RuleLimit::NoneUp {
+            self.none_up.insert(group.clone());
+        }
+        self.held_back.push((subject.clone(), limit));
+    }
 }
 
 /// The targets and services that a rule acts on. It enforces `per_minute`.

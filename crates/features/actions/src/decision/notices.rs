@@ -93,6 +93,18 @@ pub fn add_output(event: &mut ActionEvent, live: &Live) {
     }
 }
 
+/// Adds to a message what has been tried for the hosts of its incident.
+pub fn add_tried(event: &mut ActionEvent, live: &Live) {
+    let incidents = live.incidents.current();
+    if let Some(notice) = &mut event.incident
+        && notice.report.tried.is_none()
+        && let Some(incident) = incidents.find(&notice.report.id)
+    {
+        live.add_tried_to_page(&mut notice.report, incident);
+        event.cause.clone_from(&notice.report.summary);
+    }
+}
+
 /// Describes an incident for its next message. Releases up to 0.3.0 sent no wave. A later message
 /// must not add one, because Alertmanager would take it for another alert.
 fn next_report(incident: &Incident, orders: &Orders) -> IncidentReport {

@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use heartprobe_live::events::Subject;
+use heartprobe_live::{actions::effects::RuleLimit, events::Subject};
 use heartprobe_time::{Moment, nanos};
 
 use super::{
@@ -284,7 +284,7 @@ impl Selection {
             };
             if !is_exempt && !has_place {
                 if !candidate.is_up {
-                    *decision.over_at_most.entry(group.clone()).or_default() += 1;
+                    decision.hold_back(subject, RuleLimit::AtMost);
                 }
                 if !is_new {
                     self.active.end(subject);
@@ -294,7 +294,7 @@ impl Selection {
             }
             if is_new {
                 if !self.active.may_start(limits) {
-                    decision.over_per_minute += 1;
+                    decision.hold_back(subject, RuleLimit::PerMinute);
                     continue;
                 }
                 places.reserved -= is_back;

@@ -12,6 +12,7 @@ use crate::{
     Action, ActionEvent, DeliveryContext, DeliveryError, MessageFormat, Trigger,
     decision::permission::Mandate,
     director::runner::RuleRunner,
+    history::recorder::RuleRecorder,
     orders::{OrderFate, delivery::FailureKind, shared_orders::AdminState},
 };
 
@@ -107,14 +108,26 @@ impl Director {
             },
             _ => DeliveryContext::default(),
         };
+        let board = self.options.live.actions.clone();
         let delivery = self.runtime.spawn(async move {
-            match &rule.action {
+            let recorder = RuleRecorder::new(&board.log, &rule);
+            for event in &events {
+                recorder.attempt(event);
+            }
+            let result = match &rule.action {
                 _ if rule.dry_run => Ok(AdminState::Ready),
                 _ if is_gone => Err(DeliveryError::refused(GONE)),
                 Action::Webhook(webhook) => webhook.send(&events).await.map(|()| AdminState::Ready),
                 // Only webhooks join orders.
                 action => action.carry_out(&events[0], &context).await,
+            };
+            let error = result.as_ref().err();
+            let error = error.filter(|error| error.kind != FailureKind::Partial);
+            for event in &events {
+                let error = error.map(DeliveryError::without_quote);
+                recorder.result(&event.subject(), event.action, error);
             }
+            result
         });
         self.runtime.spawn(async move {
             // A delivery that panics must not keep its place among the concurrent ones.

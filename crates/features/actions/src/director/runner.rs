@@ -12,6 +12,7 @@ mod writer;
 
 use std::{collections::HashMap, mem::discriminant, sync::Arc};
 
+use arc_swap::ArcSwapOption;
 use heartprobe_fleet::Fleet;
 use heartprobe_incidents::{Finding, IncidentScope, Severity};
 use heartprobe_live::{events::Subject, leadership::Term, overview::Overview, snapshot::Live};
@@ -25,7 +26,7 @@ use crate::{
     ActionEvent, ActionPhase, ActionRule, MessageFormat, Orders, Trigger,
     decision::{
         announcements::RuleVerdicts,
-        notices::{Notices, add_output, incident_event},
+        notices::{Notices, add_output, add_tried, incident_event},
         observation::Observation,
     },
     kinds::rule_targets::{LatestRuleTargets, RuleTargets},
@@ -54,6 +55,8 @@ pub struct RuleRunner {
     pub is_retired: bool,
     /// The task that serves [`RuleRunner::rule_targets`], for an action that takes no orders.
     pub server: Option<AbortOnDrop>,
+    /// Why that task cannot do its work at the moment.
+    pub server_failure: Arc<ArcSwapOption<String>>,
     /// The rule.
     pub rule: Arc<ActionRule>,
     /// Its orders.
@@ -102,6 +105,7 @@ impl RuleRunner {
             number,
             is_retired: false,
             server: None,
+            server_failure: Arc::default(),
             orders: match rule.trigger {
                 Trigger::Verdicts => Orders::new(policy.queue_depth, policy.delivers_all),
                 Trigger::Incidents(_) => Orders::new(QUEUED_NOTICES, true),
@@ -204,6 +208,7 @@ impl RuleRunner {
                 false,
             ));
         }
+        self.verdicts.record_end(&self.rule, overview);
         for subject in std::mem::replace(&mut self.verdicts, VerdictWatch::new(&self.rule)).active()
         {
             if !subject.target().group.is_empty() {
@@ -238,6 +243,17 @@ impl RuleRunner {
     /// Returns a sentence for each of its limits that holds an action back.
     pub fn limit_notes(&self) -> &[String] {
         &self.verdicts.limit_notes
+    }
+
+    /// Says why a rule on verdicts cannot act at the moment. A pager that fails is a fault of the
+    /// monitor instead.
+    pub fn failure_note(&self) -> Option<String> {
+        let server = self.server_failure.load_full();
+        let is_retried = |_: &&String| self.leads && self.orders.waiting().next().is_some();
+        let order = self.undelivered.as_ref().filter(is_retried);
+        let error = server.as_deref().or(order)?;
+        (self.rule.trigger == Trigger::Verdicts)
+            .then(|| format!("action {} is failing: {error}", self.rule.name))
     }
 
     /// Decides at `now` which targets to act on. Returns how many orders were dropped because too many wait.
@@ -329,6 +345,7 @@ impl RuleRunner {
         }
         let mut dropped = 0;
         for mut event in due {
+            add_tried(&mut event, live);
             if self.rule.sends_output {
                 add_output(&mut event, live);
             }

@@ -20,6 +20,7 @@ use tokio::time::sleep;
 use crate::{
     ActionError, ActionEvent, ActionPhase, ActionRule, Coverage, Template,
     decision::announcements::RuleVerdicts,
+    history::recorder::RuleRecorder,
     kinds::{
         command,
         kind::{ActionKind, OrderPolicy, ServerContext, Task},
@@ -204,11 +205,13 @@ impl RenderedFile {
             live,
             targets: rule_targets,
             metrics,
+            failure,
         } = context;
         let this = Arc::new(self);
         let mut seen: Option<FileInputs> = None;
         let mut needs_reload = false;
-        let mut last_error = None;
+        // The targets of the last version that the program has read.
+        let mut in_effect = Arc::<RuleTargets>::default();
         // When it last waited for a list.
         let mut last_unread: Option<Instant> = None;
         loop {
@@ -271,6 +274,7 @@ impl RenderedFile {
             let Some(updated) = updated.transpose() else {
                 continue;
             };
+            let wanted = now.rule_targets.clone();
             seen = Some(now);
             needs_reload |= matches!(updated, Ok(true));
             let mut result = updated.map(drop);
@@ -279,17 +283,23 @@ impl RenderedFile {
                 needs_reload = result.is_err();
                 sleep(WRITE_INTERVAL).await;
             }
-            if is_last && result.is_ok() {
-                return;
+            let path = this.path.display();
+            let error = result.err().map(|error| format!("{path}: {error}"));
+            let last_error = failure.swap(error.clone().map(Arc::new));
+            if error.is_some() || last_error.is_some() {
+                let recorder = RuleRecorder::new(&live.actions.log, &rule);
+                recorder.file_written(&in_effect, &wanted, error.as_deref());
             }
-            let failed = result.err().map(|error| error.to_string());
-            if let Some(error) = &failed {
-                metrics.count(&rule.name, "failed", 1);
-                if failed != last_error {
-                    tracing::warn!(rule = %rule.name, "action {}: {}: {error}", rule.name, this.path.display());
+            match error {
+                None if is_last => return,
+                None => in_effect = wanted,
+                Some(error) => {
+                    metrics.count(&rule.name, "failed", 1);
+                    if last_error.as_deref() != Some(&error) {
+                        tracing::warn!(rule = %rule.name, "action {}: {error}", rule.name);
+                    }
                 }
             }
-            last_error = failed;
         }
     }
 

@@ -2,7 +2,8 @@
 
 use std::{future::ready, pin::Pin, sync::Arc, time::Duration};
 
-use heartprobe_live::snapshot::Live;
+use arc_swap::ArcSwapOption;
+use heartprobe_live::{actions::record::ActionMethod, snapshot::Live};
 use minijinja::value::Serde;
 
 use crate::{
@@ -49,6 +50,8 @@ pub(crate) struct ServerContext {
     pub live: Arc<Live>,
     pub targets: Arc<LatestRuleTargets>,
     pub metrics: Arc<ActionMetrics>,
+    /// Why the server cannot do its work at the moment.
+    pub failure: Arc<ArcSwapOption<String>>,
 }
 
 /// How the orders of an action are treated.
@@ -112,6 +115,17 @@ impl Action {
 
     pub(crate) fn policy(&self) -> OrderPolicy {
         self.kind().policy()
+    }
+
+    /// Returns how the history describes it.
+    pub(crate) const fn method(&self) -> ActionMethod {
+        match self {
+            Self::Command(_) => ActionMethod::Command,
+            Self::Webhook(_) => ActionMethod::Webhook,
+            Self::AgentCheck(_) | Self::Dns(_) | Self::Haproxy(_) | Self::File(_) => {
+                ActionMethod::Drain
+            }
+        }
     }
 
     /// Returns the webhook, if it is one.

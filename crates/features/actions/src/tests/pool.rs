@@ -155,8 +155,9 @@ impl Pool {
 
     /// Replaces the rule as a reload does.
     pub fn replace_rule(&mut self, rule: ActionRule) {
-        let last = &self.actor.runner;
+        let last = &mut self.actor.runner;
         let verdicts = last.verdicts.successor(&last.rule, &rule);
+        last.retire(&self.actor.live.overview(), self.now);
         self.actor.runner = RuleRunner::new(1, rule.into(), Arc::default());
         (self.actor.runner.verdicts, self.actor.runner.leads) = (verdicts, true);
     }

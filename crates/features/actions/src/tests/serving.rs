@@ -157,8 +157,7 @@ fn leader_and_follower_say_what_the_limit_holds_back() {
         pool.actor.runner.leads = leads;
         (0..3).for_each(|host| pool.set(host, [Dead, Dead]));
         pool.starts(5);
-        let note =
-            "action act is held back for 2 hosts of web: its limit at_most of 30% is reached";
+        let note = "action act is held back for 2 hosts of web: its limit at_most of 30% is reached (1 and 2)";
         assert_eq!(pool.actor.runner.limit_notes(), [note]);
         (0..3).for_each(|host| pool.set(host, [Up, Up]));
         pool.starts(1);
@@ -204,7 +203,7 @@ fn windows_during_a_shared_failure_never_drain_all_servers_of_haproxy() {
             assert_eq!(pool.answer(server), format!("up {weight}%"));
         }
     }
-    let note = "action act is held back for 6 hosts of web: no host there is up, so zombies stay in service";
+    let note = "action act is held back for 6 hosts of web: no host there is up, so zombies stay in service (0, 1, 2 and 3 more)";
     assert_eq!(pool.actor.runner.limit_notes(), [note]);
     (0..SIZE).for_each(|host| pool.set(host, [Dead, Dead]));
     assert!((0..SIZE).all(|host| pool.answer(host).is_empty()));

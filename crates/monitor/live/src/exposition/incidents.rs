@@ -8,13 +8,18 @@ use std::{io, sync::Arc};
 use heartprobe_incident_types::Incident;
 
 use super::{monitor::IDENTITY, text::Text};
+use crate::snapshot::Live;
 
 const NAME: &str = "heartprobe_incident_affected";
 const WAVE: &str = "incident_wave";
 const NOTE: &str = "heartprobe_incident_note";
 const TEXT: &str = "heartprobe_incident_text";
 
-pub(super) fn write(text: &mut Text<'_>, incidents: &[Arc<Incident>]) -> io::Result<()> {
+pub(super) fn write(
+    text: &mut Text<'_>,
+    incidents: &[Arc<Incident>],
+    live: &Live,
+) -> io::Result<()> {
     text.family(
         NAME,
         "gauge",
@@ -76,7 +81,8 @@ pub(super) fn write(text: &mut Text<'_>, incidents: &[Arc<Incident>]) -> io::Res
         .iter()
         .filter(|incident| incident.headline.ended.is_none())
     {
-        let labels = [("id", &*incident.headline.id), ("text", &*incident.summary)];
+        let sentence = live.alert_text(incident);
+        let labels = [("id", &*incident.headline.id), ("text", &*sentence)];
         text.sample(TEXT, labels, incident.affected.into())?;
     }
     Ok(())

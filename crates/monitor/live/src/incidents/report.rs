@@ -11,6 +11,8 @@ use heartprobe_incident_types::{
 };
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::actions::tried::TriedActions;
+
 /// An incident.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
@@ -86,6 +88,9 @@ pub struct IncidentReport {
     /// If the mesh has found it: `from` and `to` of the matrix that shows it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mesh: Option<[String; 2]>,
+    /// What rules and agents have tried for its hosts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tried: Option<TriedActions>,
 }
 
 impl Serialize for IncidentReport {
@@ -200,6 +205,7 @@ impl From<&Incident> for IncidentReport {
             evidence: incident.evidence.clone(),
             follows: incident.follows.clone(),
             successors: incident.successors.clone(),
+            tried: None,
             mesh: path.map(|scope| match scope {
                 MeshScope::Zones(zones) => zones.each_ref().map(|zone| {
                     if zone.is_empty() {

@@ -56,11 +56,6 @@ impl EventFilter {
 
     /// Returns whether an event is one of these. `meant` are the [`Self::meant_targets`].
     pub fn has(&self, meant: &[TargetId], event: &PastEvent) -> bool {
-        let is_meant = |(group, target): (&str, &str)| {
-            meant
-                .iter()
-                .any(|id| *id.group == *group && *id.target == *target)
-        };
         if event.is_maintenance() {
             // Its hosts are `GROUP/TARGET` or a selector.
             let hosts = &*event.target;
@@ -79,22 +74,28 @@ impl EventFilter {
                     hosts == wanted
                         || target == Some(wanted)
                         || names("target", wanted)
-                        || group.zip(target).is_some_and(is_meant)
+                        || (group.zip(target)).is_some_and(|names| is_among(meant, names))
                 });
         }
-        let is_group = |wanted: &String| **wanted == *event.group;
-        let is_target = |wanted: &String| {
-            let in_group = wanted.strip_prefix(&*event.group);
-            let in_group = in_group.and_then(|rest| rest.strip_prefix('/'));
-            **wanted == *event.target
-                || in_group == Some(&*event.target)
-                || is_meant((&event.group, &event.target))
-        };
         let is_state = |states: &StateList| event.to.is_some_and(|to| states.contains(to));
-        self.group.as_ref().is_none_or(is_group)
-            && self.target.as_ref().is_none_or(is_target)
+        self.has_host(meant, &event.group, &event.target)
             && self.state.as_ref().is_none_or(is_state)
     }
+
+    /// Returns whether a host is among the wanted ones.
+    pub(super) fn has_host(&self, meant: &[TargetId], group: &str, target: &str) -> bool {
+        let is_target = |wanted: &str| {
+            let in_group = wanted.strip_prefix(group);
+            let in_group = in_group.and_then(|rest| rest.strip_prefix('/'));
+            wanted == target || in_group == Some(target) || is_among(meant, (group, target))
+        };
+        self.group.as_deref().is_none_or(|wanted| wanted == group)
+            && self.target.as_deref().is_none_or(is_target)
+    }
+}
+
+fn is_among(targets: &[TargetId], (group, target): (&str, &str)) -> bool {
+    (targets.iter()).any(|id| *id.group == *group && *id.target == *target)
 }
 
 /// Sends new events as they happen

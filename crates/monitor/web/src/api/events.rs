@@ -1,6 +1,8 @@
 //! The events of the past, in pages.
 
-use std::{fmt, io, path::Path, sync::Arc};
+mod actions;
+
+use std::{fmt, io, ops::Range, path::Path, str::FromStr, sync::Arc};
 
 use axum::{
     Router,
@@ -16,6 +18,8 @@ use heartprobe_live::incidents::report::rfc3339;
 use heartprobe_verdicts::{cause::CauseKind, verdict::State};
 use serde::{Deserialize, Serialize};
 
+pub use self::actions::ListedAction;
+use self::actions::{PageCursor, find_page};
 use super::{
     answer,
     csv::{self, AnswerFormat},
@@ -28,15 +32,16 @@ use crate::WebState;
 /// How many events are read at once for CSV: about those of one file.
 const CSV_PART: usize = 50_000;
 
+const INVALID_CURSOR: &str = "expected next of the answer before";
+
 /// The names of the columns of [`csv_row`].
 pub const CSV_HEAD: [&str; 7] = ["time", "group", "target", "service", "from", "to", "cause"];
 
 /// Some of the events, newest first.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct EventPage {
+pub struct EventPage<E = PastEvent> {
     /// The events.
-    #[serde(serialize_with = "with_behind")]
-    pub events: Vec<PastEvent>,
+    pub events: Vec<E>,
     /// Where the next page begins, for `after`; `null`: this is the last one.
     pub next: Option<String>,
     /// Says which events are missing: the disk could not be read, or an older version recorded only its shard.
@@ -48,19 +53,28 @@ pub struct EventPage {
     pub begins: Option<String>,
 }
 
-/// Adds the field `behind` to the events that have it.
-fn with_behind<S: serde::Serializer>(events: &[PastEvent], to: S) -> Result<S::Ok, S::Error> {
-    #[derive(Serialize)]
-    struct Listed<'a> {
-        #[serde(flatten)]
-        event: &'a PastEvent,
-        #[serde(skip_serializing_if = "std::ops::Not::not")]
-        behind: bool,
+/// An event with the fields that only the list has.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ListedEvent {
+    /// The event. A step of an action has the id 0 and no states.
+    #[serde(flatten)]
+    pub event: PastEvent,
+    /// Whether the host became `unknown` behind a dead parent.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub behind: bool,
+    /// Set if it is a step of an action.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub action: Option<ListedAction>,
+}
+
+impl From<PastEvent> for ListedEvent {
+    fn from(event: PastEvent) -> Self {
+        Self {
+            behind: event.to == Some(State::Unknown) && event.facts.kind == CauseKind::Behind,
+            event,
+            action: None,
+        }
     }
-    to.collect_seq(events.iter().map(|event| Listed {
-        event,
-        behind: event.to == Some(State::Unknown) && event.facts.kind == CauseKind::Behind,
-    }))
 }
 
 /// Which events of the past are asked for.
@@ -83,18 +97,36 @@ struct PastQuery {
     /// Also the addition of targets and services.
     #[serde(default)]
     additions: bool,
+    /// Also the steps of actions, whatever `state` says.
+    #[serde(default)]
+    actions: bool,
     /// At most this many; as CSV usually all.
     limit: Option<PageSize>,
     /// As JSON or CSV.
     #[serde(default)]
     format: AnswerFormat,
     /// The next page: `next` of the answer before.
-    after: Option<EventCursor>,
+    after: Option<PageCursor>,
 }
 
-/// Where a page begins.
-#[derive(Clone, Copy, Debug, Deserialize)]
-#[serde(try_from = "String")]
+impl PastQuery {
+    fn filter(&self) -> EventFilter {
+        EventFilter {
+            group: self.group.clone(),
+            target: self.target.clone(),
+            state: self.state.clone(),
+            maintenance: self.maintenance,
+        }
+    }
+
+    /// Returns the wanted times, ms since the Unix epoch.
+    fn period(&self) -> Range<u64> {
+        self.since.map_or(0, |since| since.0)..self.until.map_or(u64::MAX, |until| until.0)
+    }
+}
+
+/// Where the changes of verdicts continue on a page.
+#[derive(Clone, Copy, Debug)]
 struct EventCursor {
     /// After the event with this number.
     id: u64,
@@ -120,13 +152,13 @@ impl EventCursor {
     }
 }
 
-impl TryFrom<String> for EventCursor {
-    type Error = &'static str;
+impl FromStr for EventCursor {
+    type Err = &'static str;
 
-    fn try_from(text: String) -> Result<Self, Self::Error> {
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
         let (text, time) = match text.split_once('_') {
             Some((text, time)) => (text, time.parse().map(Some)),
-            None => (&*text, Ok(None)),
+            None => (text, Ok(None)),
         };
         let (id, file) = match text.split_once('-') {
             Some((id, file)) => (id.parse(), file.parse().map(Some)),
@@ -134,7 +166,7 @@ impl TryFrom<String> for EventCursor {
         };
         match (id, file, time) {
             (Ok(id), Ok(file), Ok(time)) => Ok(Self { id, file, time }),
-            _ => Err("expected next of the answer before"),
+            _ => Err(INVALID_CURSOR),
         }
     }
 }
@@ -162,7 +194,7 @@ async fn list_events(
         let PageSize(limit) = query.limit.unwrap_or_default();
         let has_additions = query.additions;
         // While the disk fails, those in memory are better than none.
-        let (events, next) = find(&shared, query, limit).await;
+        let (events, next) = find_page(&shared, &query, limit).await;
         let begins = match next {
             Ok(None) if has_additions => read_history(&shared, history::beginning).await.ok(),
             Err(problem) if has_additions => return problem.into_response(),
@@ -183,16 +215,16 @@ async fn list_events(
         let Some((shared, query)) = asked else {
             return Ok(None);
         };
-        let (events, next) = find(
+        let (events, next) = find_page(
             &shared,
-            query.clone(),
+            &query,
             query.limit.map_or(CSV_PART, |limit| limit.0),
         )
         .await;
         let after = next
             .map_err(|problem| io::Error::other(problem.1))?
             .filter(|_| query.limit.is_none());
-        let rows: Vec<_> = events.iter().map(csv_row).collect();
+        let rows: Vec<_> = events.iter().map(|listed| csv_row(&listed.event)).collect();
         Ok(Some((
             csv::csv(&rows),
             after.map(|_| (shared, PastQuery { after, ..query })),
@@ -219,25 +251,20 @@ pub fn csv_row(event: &PastEvent) -> [String; 7] {
 /// Returns up to `limit` events, and where the next ones begin, or why only those in memory could be read.
 async fn find(
     shared: &WebState,
-    query: PastQuery,
+    query: &PastQuery,
+    after: Option<EventCursor>,
     limit: usize,
 ) -> (Vec<PastEvent>, Result<Option<EventCursor>, Problem>) {
-    let since = query.since.map_or(0, |since| since.0);
-    let until = query.until.map_or(u64::MAX, |until| until.0);
+    let (since, until) = (query.period().start, query.period().end);
     // Newer copies need not be read again. The minute allows for events that were recorded out of order.
-    let last_copy = query.after.and_then(EventCursor::time_of_copy);
+    let last_copy = after.and_then(EventCursor::time_of_copy);
     let until = last_copy.map_or(until, |time| until.min(time.saturating_add(60_000)));
-    let filter = EventFilter {
-        group: query.group,
-        target: query.target,
-        state: query.state,
-        maintenance: query.maintenance,
-    };
+    let (filter, has_additions) = (query.filter(), query.additions);
     let meant = filter.meant_targets(&shared.web.exporter.live.whole_fleet());
     let is_wanted = move |event: &PastEvent| {
         (since..until).contains(&event.time)
-            && query.after.is_none_or(|after| after.has(event))
-            && (event.is_news() || query.additions && event.from.is_none())
+            && after.is_none_or(|after| after.has(event))
+            && (event.is_news() || has_additions && event.from.is_none())
             && filter.has(&meant, event)
     };
     let live = &shared.web.exporter.live;
@@ -263,7 +290,7 @@ async fn find(
         && (has_copies || !is_in_memory)
         && shared.web.history.is_some()
     {
-        let newest_file = query.after.and_then(|after| after.file);
+        let newest_file = after.and_then(|after| after.file);
         let newest_file = newest_file.unwrap_or(u64::MAX);
         let is_older =
             move |event: &PastEvent| (event.id < oldest || event.is_copy()) && is_wanted(event);

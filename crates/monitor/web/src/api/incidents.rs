@@ -19,6 +19,7 @@ use heartprobe_fleet::TargetId;
 use heartprobe_http::problem::Problem;
 use heartprobe_incident_types::{Incident, IncidentKind, IncidentScope, Measurement, Pattern};
 use heartprobe_live::{
+    actions::timeline::IncidentAction,
     incidents::{
         RECENT, archive,
         report::{IncidentReport, rfc3339},
@@ -65,6 +66,9 @@ pub struct IncidentDetail {
     pub members: Vec<IncidentMember>,
     /// How many hosts were affected, the oldest entry first.
     pub timeline: Vec<IncidentMilestone>,
+    /// What rules and agents did while it lasted, the oldest entry first.
+    #[serde(default)]
+    pub actions: Vec<IncidentAction>,
     /// The labels that select its scope, if labels do.
     pub selector: Vec<[String; 2]>,
     /// What to check or do first; `null` once it has recovered.
@@ -251,7 +255,7 @@ async fn list_incidents(
             .iter()
             .skip(first)
             .take(limit)
-            .map(|incident| (&**incident).into())
+            .map(|incident| shared.web.exporter.live.incident_report(incident))
             .collect(),
     }))
 }
@@ -355,7 +359,8 @@ async fn get_incident(
     let is_lasting = incident.recovered.is_none() && incident.headline.ended.is_none();
     Ok(answer(&IncidentDetail {
         first_step: is_lasting.then(|| first_step::choose(&incident, dead_parent, shown)),
-        report: (&*incident).into(),
+        report: live.incident_report(&incident),
+        actions: live.actions.timeline(&incident),
         members,
         timeline: timeline.collect(),
         selector,

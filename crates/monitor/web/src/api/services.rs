@@ -13,10 +13,11 @@ use axum::{
 };
 use heartprobe_fleet::{Fleet, Service, Target, TargetId};
 use heartprobe_http::problem::Problem;
-use heartprobe_live::ranking::sort_by_rank;
+use heartprobe_live::{actions::effects::ActionEffect, ranking::sort_by_rank};
 use serde::{Deserialize, Serialize};
 
 use super::{
+    actions::effects_on,
     answer,
     parameters::{PageSize, Position, StateList},
     selection::{TextMatcher, find_group},
@@ -42,6 +43,9 @@ pub struct HostedService {
     /// The service.
     #[serde(flatten)]
     pub report: ServiceReport,
+    /// The rules in effect for the service or its whole host.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub actions: Vec<ActionEffect>,
 }
 
 /// Which services are asked for.
@@ -117,9 +121,14 @@ async fn list_services(
     let (PageSize(limit), first) = (filter.limit, filter.after.0 as usize);
     let page = found.iter().skip(first).take(limit);
     let services = page.filter_map(|&(number, target)| {
+        let (id, report) = (fleet.id_of(target), ServiceReport::of(&overview, number)?);
+        let mut actions = effects_on(&overview, fleet.find(&id)?);
+        actions
+            .retain(|effect| (effect.service.as_ref()).is_none_or(|name| *name == report.service));
         Some(HostedService {
-            id: fleet.id_of(target),
-            report: ServiceReport::of(&overview, number)?,
+            id,
+            report,
+            actions,
         })
     });
     Ok(answer(&ServicePage {

@@ -21,6 +21,7 @@ use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
 
 use super::{
+    actions::DrainedHosts,
     answer,
     incidents::new_first,
     monitor::{mass_failures, timing},
@@ -48,6 +49,9 @@ pub struct FleetSummary {
     /// Whether an operator holds all actions.
     #[serde(default)]
     pub actions_held: bool,
+    /// The hosts that are up, but out of a load balancer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub up_but_drained: Option<DrainedHosts>,
     /// Why lists of targets could not be read, a sentence for each.
     #[serde(default)]
     pub failed_lists: Vec<String>,
@@ -275,10 +279,11 @@ async fn get_summary(
         mass_failures: mass_failures(&exporter.live),
         incidents: incidents
             .iter()
-            .map(|incident| (&**incident).into())
+            .map(|incident| exporter.live.incident_report(incident))
             .collect(),
         new_incidents,
         actions_held: exporter.live.maintenance.hold().is_held,
+        up_but_drained: DrainedHosts::find(&overview, wanted.as_deref()),
         failed_lists: failed_lists.collect(),
         unwatched_services: unwatched.map(ToString::to_string).collect(),
         timing: timing(exporter),

@@ -11,6 +11,7 @@ use axum::{
 use heartprobe_fleet::{Fleet, Probe, Target, TargetId, label_texts};
 use heartprobe_http::problem::Problem;
 use heartprobe_live::{
+    actions::effects::ActionEffect,
     overview::{Overview, SubjectReading},
     readings::{ServiceReading, TargetReading},
     snapshot::Snapshot,
@@ -22,6 +23,7 @@ use serde::{Deserialize, Serialize};
 
 pub use super::measures::PingMark;
 use super::{
+    actions::effects_on,
     answer, measures,
     paging::PagingReport,
     parameters::{PageSize, Position, Selector, StateList},
@@ -60,6 +62,9 @@ pub struct TargetSummary {
     /// Whether it has paged, or when it will; `null` unless it is down.
     #[serde(default)]
     pub paging: Option<PagingReport>,
+    /// The rules that act on it or are held back, and its agent's restarts during an outage.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub actions: Vec<ActionEffect>,
     /// Whether it is `unknown` behind a dead parent.
     #[serde(default)]
     pub behind: bool,
@@ -260,6 +265,7 @@ impl TargetSummary {
             maintenance: known.maintenance.map(|window| window.reason.clone()),
             behind: overview.is_behind_dead_parent(known.index),
             paging: PagingReport::of(overview, known.index),
+            actions: effects_on(overview, known.index),
             flapping: known.is_flapping,
             lossy: false,
             loss: None,
@@ -319,6 +325,8 @@ impl TargetSummary {
             paging: overview
                 .in_whole(reading.index)
                 .and_then(|index| PagingReport::of(overview, index)),
+            actions: (overview.in_whole(reading.index))
+                .map_or_else(Vec::new, |index| effects_on(overview, index)),
             flapping: reading.is_flapping(),
             lossy: reading.is_lossy(),
             loss: measures::loss(reading),

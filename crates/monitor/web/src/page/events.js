@@ -12,7 +12,9 @@ export function lastEvents(limit) {
         const [now, wanted] = [Date.now(), JSON.stringify(parameters)];
         const [older, since] = wanted === which ? [known, `${Math.ceil((now - asked) / 1000) + OVERLAP}s`] : [[], ''];
         const { events } = await ask('events', { ...parameters, limit, since });
-        const newer = events.filter(({ id }) => id > (older[0]?.id ?? 0));
+        // A step of an action has no rising id.
+        const [last, steps] = [older.find(({ action }) => !action)?.id ?? 0, new Set(older.map(({ action }) => action?.id))];
+        const newer = events.filter(({ id, action }) => (action ? !steps.has(action.id) : id > last));
         [known, asked, which] = [[...newer, ...older].slice(0, limit), now, wanted];
         return known;
     };

@@ -35,7 +35,7 @@ export function show({ incident, smoke }) {
         [report, () => element('p', { className: 'verdict' }, severityMark(incident), ': ', symptom(incident))],
         [report, () => list(facts(incident))],
         [smokeSignature(smoke), () => graphSection(smoke, Math.min(1000, page.clientWidth))],
-        [[timeline, incident.ended], () => table('Timeline', ['Time', 'Event'], course(incident))],
+        [[timeline, incident.actions, incident.ended], () => table('Timeline', ['Time', 'Event'], course(incident))],
         [members, () => table(membersTitle(incident), ['State now', 'Host', 'Why'], members.map(memberRow))],
     ]);
 }
@@ -79,7 +79,7 @@ function facts(incident) {
  * @param {object} incident
  * @returns {(string | HTMLElement)[][]}
  */
-function course({ since: began, timeline, ended, rule, withdrawn, continued, onset, ending }) {
+function course({ since: began, timeline, actions, ended, rule, withdrawn, continued, onset, ending }) {
     const noticed = ending === 'usual' ? 'the new delay now counts as usual' : 'recovery noticed';
     const recovered = ending ? noticed : 'recovered';
     const over = continued ? 'continued in another incident' : recovered;
@@ -87,8 +87,10 @@ function course({ since: began, timeline, ended, rule, withdrawn, continued, ons
     const none = withdrawn > 0 ? 'none affected; hosts were removed or are in maintenance' : over;
     const what = rule === 'restarts' ? 'restarted' : 'affected';
     const size = ({ affected }, at) => (affected === 0 ? none : `${at === 0 ? 'opened: ' : ''}${number(affected)} ${what}`);
-    const rows = [[began, first], ...timeline.map((step, at) => [step.time, size(step, at)]), [ended, 'closed']];
-    return rows.filter(([time]) => time).map(([time, event]) => [since({ since: time }), event]);
+    const sizes = timeline.map((step, at) => [step.time, size(step, at)]);
+    const rows = [[began, first], ...sizes, ...actions.map(({ time, text }) => [time, text]), [ended, 'closed']].filter(([time]) => time);
+    rows.sort(([one], [other]) => Date.parse(one) - Date.parse(other));
+    return rows.map(([time, event]) => [since({ since: time }), event]);
 }
 
 /**

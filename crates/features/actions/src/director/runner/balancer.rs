@@ -5,7 +5,7 @@ use std::{
     sync::Arc,
 };
 
-use heartprobe_live::events::Subject;
+use heartprobe_live::{actions::effects::RuleLimit, events::Subject};
 use heartprobe_time::nanos;
 use heartprobe_verdicts::verdict::State;
 
@@ -256,7 +256,7 @@ impl BalancerWatch {
                 is_incomplete: covered.is_incomplete,
                 hosts: hosts.collect(),
             };
-            let (plan, mut held_back) = (pool.plan(rule.limits), 0);
+            let plan = pool.plan(rule.limits);
             for (member, placement) in members.into_iter().zip(plan.placements) {
                 let Member {
                     subject, standing, ..
@@ -267,19 +267,20 @@ impl BalancerWatch {
                         decision.started.push(subject.clone());
                         standing.host.is_out = leads;
                     }
-                    (true, false) => decision.over_per_minute += 1,
+                    (true, false) => decision.hold_back(subject, RuleLimit::PerMinute),
                     (false, true) => {
                         decision.ended.push(subject.clone());
                         standing.host.is_out = !leads;
                     }
                     _ => {}
                 }
-                held_back += usize::from(placement == Placement::HeldBack);
-                if placement == Placement::HeldBack
-                    && !plan.may_serve
-                    && standing.host.health == Health::Zombie
-                {
-                    decision.none_up.insert(group.clone());
+                if placement == Placement::HeldBack {
+                    let limit = if !plan.may_serve && standing.host.health == Health::Zombie {
+                        RuleLimit::NoneUp
+                    } else {
+                        RuleLimit::AtMost
+                    };
+                    decision.hold_back(subject, limit);
                 }
                 // Without a host that is up, a new one is as good as any.
                 standing.is_new &= plan.may_serve;
@@ -292,10 +293,7 @@ impl BalancerWatch {
                 }
             }
             if plan.is_overrun {
-                targets.overrun.insert(group.clone());
-            }
-            if held_back > 0 {
-                decision.over_at_most.insert(group, held_back);
+                targets.overrun.insert(group);
             }
         }
         for subject in &decision.ended {

@@ -7,13 +7,18 @@ use std::{
 
 use heartprobe_fleet::Fleet;
 use heartprobe_incidents::text;
-use heartprobe_live::{events::Subject, overview::Overview};
+use heartprobe_live::{
+    actions::effects::{RuleEffects, RuleLimit},
+    events::Subject,
+    overview::Overview,
+};
 use heartprobe_time::Moment;
 
 use super::{balancer::BalancerWatch, commands::CommandWatch, view::RuleView};
 use crate::{
-    ActionEvent, ActionRule, Coverage, Orders,
+    Action, ActionEvent, ActionRule, Coverage, Orders,
     decision::{announcements::RuleVerdicts, limits::Decision, observation::Observation},
+    history::recorder::RuleRecorder,
     kinds::rule_targets::RuleTargets,
 };
 
@@ -35,6 +40,10 @@ pub struct VerdictWatch {
     skipped: [usize; 2],
     /// The same for people. Followers have these too.
     pub limit_notes: Vec<String>,
+    /// The subjects of the last decision, for readers; `None` before it, and in a dry run.
+    pub effects: Option<Arc<RuleEffects>>,
+    /// The subjects that the history shows as drained.
+    drained: BTreeSet<Subject>,
 }
 
 impl VerdictWatch {
@@ -50,6 +59,8 @@ impl VerdictWatch {
             full: BTreeMap::new(),
             skipped: [0; 2],
             limit_notes: Vec::new(),
+            effects: None,
+            drained: BTreeSet::new(),
         }
     }
 
@@ -70,12 +81,17 @@ impl VerdictWatch {
     }
 
     /// Returns the watch for the `new` rule that replaces the `old` one.
-    pub fn successor(&self, old: &ActionRule, new: &ActionRule) -> Self {
+    pub fn successor(&mut self, old: &ActionRule, new: &ActionRule) -> Self {
         let mut next = Self::new(new);
         if let (Decider::Balancer(last), Decider::Balancer(watch)) =
             (&self.decider, &mut next.decider)
         {
             *watch = last.successor(old, new);
+            // Its hosts stay out, so the history gets neither an end nor a start.
+            if !watch.active.all().is_empty() && !old.dry_run && !new.dry_run {
+                next.drained = std::mem::take(&mut self.drained);
+                next.effects = self.effects.take();
+            }
         }
         next
     }
@@ -91,7 +107,10 @@ impl VerdictWatch {
 
     /// Notes that the rule is suspended.
     pub fn pause(&mut self) {
-        self.limit_notes.clear();
+        if !std::mem::take(&mut self.limit_notes).is_empty() {
+            let effects = self.effects.as_ref();
+            self.effects = effects.map(|effects| effects.without_limits().into());
+        }
         match &mut self.decider {
             Decider::Balancer(watch) => watch.pause(),
             Decider::Command(watch) => watch.selection.pause(),
@@ -103,9 +122,12 @@ impl VerdictWatch {
     pub fn take_over(&mut self, subject: Subject, since: Option<Moment>, now: Moment) {
         match &mut self.decider {
             Decider::Balancer(watch) => {
-                match since {
-                    Some(since) => watch.active.start(subject, since, now),
-                    None => _ = watch.active.end(&subject),
+                if let Some(since) = since {
+                    self.drained.insert(subject.clone());
+                    watch.active.start(subject, since, now);
+                } else {
+                    self.drained.remove(&subject);
+                    watch.active.end(&subject);
                 }
                 watch.reconsider();
             }
@@ -139,18 +161,59 @@ impl VerdictWatch {
             Decider::Balancer(watch) => watch.decide(&view, orders, wait),
             Decider::Command(watch) => watch.decide(&view, orders, wait),
         }?;
+        if wait.is_some() {
+            warn_of_limit(rule, coverage, &decision, &mut self.full);
+        }
         self.limit_notes = limit_notes(rule, &decision);
+        self.effects = (!rule.dry_run).then(|| self.effects_of(rule, &decision).into());
         if wait.is_none() {
             self.full.clear();
             self.skipped = [0; 2];
             return None;
         }
-        warn_of_limit(rule, coverage, &decision, &mut self.full);
+        if matches!(self.decider, Decider::Balancer(_)) {
+            let out = (self.active().iter()).filter(|subject| !self.is_listed(rule, subject));
+            self.record_drained(rule, overview, out.cloned().collect());
+        }
         self.skipped = [
             decision.over_at_most.values().sum(),
             decision.over_per_minute,
         ];
         Some(decision)
+    }
+
+    /// Records that no subject is drained any more, because the rule was removed.
+    pub fn record_end(&mut self, rule: &ActionRule, overview: &Overview<'_>) {
+        self.record_drained(rule, overview, BTreeSet::new());
+    }
+
+    fn record_drained(
+        &mut self,
+        rule: &ActionRule,
+        overview: &Overview<'_>,
+        out: BTreeSet<Subject>,
+    ) {
+        RuleRecorder::new(&overview.own.live.actions.log, rule).drained(&self.drained, &out);
+        self.drained = out;
+    }
+
+    /// Returns whether DNS lists an active subject, because too many hosts of its group are down.
+    fn is_listed(&self, rule: &ActionRule, subject: &Subject) -> bool {
+        matches!((&rule.action, &self.decider), (Action::Dns(_), Decider::Balancer(watch))
+            if watch.targets.overrun.contains(&subject.target().group))
+    }
+
+    fn effects_of(&self, rule: &ActionRule, decision: &Decision) -> RuleEffects {
+        let active = self.active().iter().map(|subject| {
+            let limit = self.is_listed(rule, subject).then_some(RuleLimit::AtMost);
+            (subject.clone(), limit)
+        });
+        // A follower presumes what its leader holds back, but knows what is in effect.
+        let held_back = decision.held_back.iter();
+        let held_back = held_back.filter(|(subject, _)| !self.active().contains(subject));
+        let held_back = held_back.map(|(subject, limit)| (subject.clone(), Some(*limit)));
+        let subjects = active.chain(held_back).collect();
+        RuleEffects::new(rule.name.clone(), rule.action.method(), subjects)
     }
 
     /// Returns whether an order may still start. It can be older than the state of its target, a restart or an outage of the monitor.
@@ -217,7 +280,8 @@ fn warn_of_limit(
             );
         } else {
             tracing::error!(rule = %name, %group,
-                "action {name}: at_most {at_most}% of group {group} is reached; {more} more are left as they are"
+                "action {name}: at_most {at_most}% of group {group} is reached; not acting on {}",
+                text::hosts(*more as u32)
             );
         }
     }
@@ -228,7 +292,7 @@ fn warn_of_limit(
 
 /// Returns a sentence for each limit that holds an action back.
 fn limit_notes(rule: &ActionRule, decision: &Decision) -> Vec<String> {
-    const MAX_GROUPS: usize = 3;
+    const MAX_NAMED: usize = 3;
     let (limits, name) = (rule.limits, &rule.name);
     let noun = if rule.is_about_services() {
         "service"
@@ -241,6 +305,12 @@ fn limit_notes(rule: &ActionRule, decision: &Decision) -> Vec<String> {
         let count = text::number(count as u32);
         format!("action {name}{dry_run} is held back for {count} {noun}{plural}")
     };
+    let names = |is_meant: &dyn Fn(&Subject, RuleLimit) -> bool| {
+        let subjects = decision.held_back.iter();
+        let subjects = subjects.filter(|(subject, limit)| is_meant(subject, *limit));
+        let hosts: Vec<_> = subjects.map(|(subject, _)| subject.target()).collect();
+        text::names(hosts.iter().map(|id| id.target.to_string()), MAX_NAMED)
+    };
     let mut notes = Vec::new();
     let at_most = format!("its limit at_most of {}% is reached", limits.at_most);
     let none_up = format!("no {noun} there is up, so zombies stay in service");
@@ -249,18 +319,23 @@ fn limit_notes(rule: &ActionRule, decision: &Decision) -> Vec<String> {
         let groups = groups.filter(|(group, _)| decision.none_up.contains(*group) == is_none_up);
         let (groups, counts): (Vec<_>, Vec<usize>) = groups.unzip();
         if !groups.is_empty() {
-            let groups = text::names(groups.iter().map(ToString::to_string), MAX_GROUPS);
+            let groups = text::names(groups.iter().map(ToString::to_string), MAX_NAMED);
+            let hosts = names(&|subject, limit| {
+                limit != RuleLimit::PerMinute
+                    && decision.none_up.contains(&subject.target().group) == is_none_up
+            });
             notes.push(format!(
-                "{} of {groups}: {reason}",
+                "{} of {groups}: {reason} ({hosts})",
                 held_back(counts.iter().sum())
             ));
         }
     }
     if decision.over_per_minute > 0 {
         notes.push(format!(
-            "{}: its limit per_minute of {} is reached",
+            "{}: its limit per_minute of {} is reached ({})",
             held_back(decision.over_per_minute),
-            limits.per_minute
+            limits.per_minute,
+            names(&|_, limit| limit == RuleLimit::PerMinute)
         ));
     }
     notes

@@ -111,6 +111,7 @@ async fn new_monitor_does_not_put_back_who_may_be_down() {
         live: live.clone(),
         targets: rule_targets.clone(),
         metrics,
+        failure: Arc::default(),
     });
     let writer = tokio::spawn(writer);
 

@@ -1,0 +1,19 @@
+//! Tells the API what the rules do at the moment.
+
+use super::{Director, runner::RuleRunner};
+use crate::api::notes::{ActionNotes, RuleNotes};
+
+impl Director {
+    /// Publishes the hosts that each rule acts on, and the limits and failures that hinder it.
+    pub(super) fn publish_effects(&self) {
+        let (live, runners) = (&self.options.live, self.runners.iter());
+        let effects = runners.clone().map(|runner| &runner.verdicts.effects);
+        let effects: Vec<_> = effects.flatten().cloned().collect();
+        live.actions.effects.store(effects.into());
+        let limited = runners.clone().flat_map(RuleRunner::limit_notes);
+        live.extensions.board::<ActionNotes>().set(RuleNotes {
+            limited: limited.cloned().collect(),
+            failing: runners.filter_map(RuleRunner::failure_note).collect(),
+        });
+    }
+}

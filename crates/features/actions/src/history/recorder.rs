@@ -1,0 +1,152 @@
+//! Turns decisions, deliveries and the reports of agents into records.
+//!
+//! A drain is recorded when the rule decides, because most load balancers ask and get no order.
+//! Commands and webhooks are recorded when an attempt begins.
+
+use std::collections::BTreeSet;
+
+use heartprobe_live::{
+    actions::{
+        log::ActionLog,
+        record::{ActionMethod, ActionRecord, ActionStep},
+    },
+    agent_restarts::{AgentRestart, RestartStep},
+    events::Subject,
+};
+use heartprobe_os::clock;
+use probe_common::siphash::identity;
+
+use crate::{Action, ActionEvent, ActionPhase, ActionRule, kinds::rule_targets::RuleTargets};
+
+/// How many characters of an error are kept.
+const MAX_ERROR: usize = 200;
+
+/// Records the steps of one rule. A dry run does nothing, and so leaves no record.
+pub struct RuleRecorder<'a> {
+    log: &'a ActionLog,
+    rule: &'a ActionRule,
+}
+
+impl<'a> RuleRecorder<'a> {
+    pub const fn new(log: &'a ActionLog, rule: &'a ActionRule) -> Self {
+        Self { log, rule }
+    }
+
+    fn drains(&self) -> bool {
+        self.rule.action.method() == ActionMethod::Drain
+    }
+
+    /// Returns whether repetitions only remind the receiver of what it knows, as those for HAProxy
+    /// and Alertmanager do. They would flood the history.
+    fn only_refreshes(&self) -> bool {
+        self.drains() || self.rule.action.default_repeat().is_some()
+    }
+
+    /// Notes that other subjects are out of service than `before`.
+    pub fn drained(&self, before: &BTreeSet<Subject>, now: &BTreeSet<Subject>) {
+        for subject in before.difference(now) {
+            self.add(self.record(subject, ActionStep::Ended));
+        }
+        for subject in now.difference(before) {
+            self.add(self.record(subject, ActionStep::Started));
+        }
+    }
+
+    /// Notes that an attempt to deliver an order begins.
+    pub fn attempt(&self, event: &ActionEvent) {
+        let is_start = event.action == ActionPhase::Start;
+        let runs_nothing =
+            matches!(&self.rule.action, Action::Command(command) if command.start.is_empty());
+        if self.drains() || is_start && runs_nothing {
+            return;
+        }
+        let subject = event.subject();
+        // By this id, a new leader also knows that the order has been tried.
+        let id = identity(&event.id);
+        let known = self.log.of_target(subject.target());
+        if known.iter().all(|record| record.id != id) {
+            let record = self.record(&subject, step_of(event.action));
+            self.add(ActionRecord { id, ..record });
+        } else if is_start && !self.only_refreshes() {
+            self.add(self.record(&subject, ActionStep::Repeated));
+        }
+    }
+
+    /// Notes how an attempt has ended. A success needs a record only if the last one is a failure.
+    pub fn result(&self, subject: &Subject, phase: ActionPhase, error: Option<&str>) {
+        let success = self.record(subject, step_of(phase));
+        let known = self.log.of_target(subject.target());
+        let last = known
+            .iter()
+            .rfind(|record| record.is_of_same_action(&success));
+        let has_failed = last.is_some_and(|last| last.step == ActionStep::Failed);
+        match error {
+            Some(error) if !has_failed => self.add(ActionRecord {
+                error: Some(error.chars().take(MAX_ERROR).collect()),
+                ..self.record(subject, ActionStep::Failed)
+            }),
+            None if has_failed => self.add(success),
+            _ => {}
+        }
+    }
+
+    /// Notes the result of replacing a file that had the hosts `before`.
+    pub fn file_written(&self, before: &RuleTargets, wanted: &RuleTargets, error: Option<&str>) {
+        for subject in wanted.active.difference(&before.active) {
+            self.result(subject, ActionPhase::Start, error);
+        }
+        for subject in before.active.difference(&wanted.active) {
+            self.result(subject, ActionPhase::End, error);
+        }
+    }
+
+    fn record(&self, subject: &Subject, step: ActionStep) -> ActionRecord {
+        let (rule, nanos) = (&self.rule.name, clock::realtime());
+        ActionRecord {
+            id: identity(&format!("{rule} {subject} {step:?} {nanos}")),
+            time: nanos / 1_000_000,
+            target: subject.target().clone(),
+            service: match subject {
+                Subject::Target(_) => None,
+                Subject::Service(id) => Some(id.service.to_string()),
+            },
+            rule: rule.to_string(),
+            method: self.rule.action.method(),
+            step,
+            error: None,
+        }
+    }
+
+    fn add(&self, record: ActionRecord) {
+        if !self.rule.dry_run {
+            self.log.add(record);
+        }
+    }
+}
+
+const fn step_of(phase: ActionPhase) -> ActionStep {
+    match phase {
+        ActionPhase::Start => ActionStep::Started,
+        ActionPhase::End => ActionStep::Ended,
+    }
+}
+
+/// Returns the record of an agent's report. Every monitor that hears the report gives it this id.
+pub fn of_agent(restart: AgentRestart) -> ActionRecord {
+    let (step, word) = match restart.step {
+        RestartStep::Started => (ActionStep::Started, "start"),
+        RestartStep::Succeeded => (ActionStep::Ended, "end"),
+        RestartStep::Failed => (ActionStep::Failed, "failure"),
+    };
+    let service = restart.service.service.to_string();
+    ActionRecord {
+        id: identity(&format!("{} {} {word}", restart.service, restart.number)),
+        time: restart.time,
+        target: restart.service.target,
+        service: Some(service),
+        rule: "on_failure".to_owned(),
+        method: ActionMethod::AgentRestart,
+        step,
+        error: None,
+    }
+}

@@ -1,0 +1,63 @@
+//! What the history and a host's row say of a drain.
+
+use State::{Dead, Up, Zombie};
+use heartprobe_fleet::TargetId;
+use heartprobe_live::actions::record::ActionStep::{self, Ended, Started};
+
+use super::{pool::*, *};
+
+fn host(number: u32) -> TargetId {
+    TargetId {
+        group: "web".into(),
+        target: number.to_string().into(),
+    }
+}
+
+fn steps(pool: &Pool, number: u32) -> Vec<ActionStep> {
+    let records = pool.actor.live.actions.log.of_target(&host(number));
+    records.iter().map(|record| record.step).collect()
+}
+
+fn effects(pool: &Pool, number: u32) -> Vec<String> {
+    let (board, rule) = (
+        &pool.actor.live.actions,
+        &pool.actor.runner.verdicts.effects,
+    );
+    board.effects.store(Vec::from_iter(rule.clone()).into());
+    let effects = board.effects_on(&host(number), |_| None).into_iter();
+    effects.map(|effect| effect.text).collect()
+}
+
+#[test]
+fn changed_rule_records_no_new_drain_for_a_host_that_stays_out() {
+    let mut pool = Pool::new(balancer());
+    pool.set(0, [Zombie, Dead]);
+    pool.starts(1);
+    pool.replace_rule(balancer_with_windows());
+    pool.starts(1);
+    assert_eq!(steps(&pool, 0), [Started]);
+    pool.set(0, [Up, Up]);
+    pool.starts(1);
+    assert_eq!(steps(&pool, 0), [Started, Ended]);
+}
+
+#[test]
+fn host_that_dns_lists_again_is_not_called_drained() {
+    let mut pool = Pool::new(rule(Action::Dns(crate::DnsZone {
+        listen: ([127, 0, 0, 1], 0).into(),
+        zone: "hosts.example.org.".parse().unwrap(),
+        ttl: Duration::ZERO,
+    })));
+    pool.set(0, [Dead, Dead]);
+    pool.starts(1);
+    assert_eq!(effects(&pool, 0), ["drained"]);
+    pool.set(1, [Dead, Dead]);
+    pool.starts(1);
+    for number in [0, 1] {
+        assert_eq!(effects(&pool, number), ["rule act held back by at_most"]);
+    }
+    assert_eq!(
+        [0, 1].map(|number| steps(&pool, number)),
+        [vec![Started, Ended], vec![]]
+    );
+}

@@ -1,0 +1,165 @@
+//! Sums up the records of an action: "rule restart ran twice".
+
+use std::collections::HashSet;
+
+use heartprobe_fleet::TargetId;
+use heartprobe_incident_types::text::{hosts, number};
+
+use super::record::{ActionMethod, ActionRecord, ActionStep};
+
+/// Higher counts are not given exactly, because the log may have dropped the first attempts.
+pub(super) const MAX_EXACT: u32 = 100;
+
+/// A host, with the service if the action is about one.
+type ActionSubject<'a> = (&'a TargetId, &'a Option<String>);
+
+/// Whether a sentence counts hosts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum HostCount {
+    /// It is about one host.
+    Omitted,
+    Exact,
+    /// Some hosts of the incident are no longer known.
+    AtLeast,
+}
+
+/// The attempts of one rule, or those of the agents for one service.
+#[derive(Debug)]
+pub(super) struct Attempts<'a> {
+    pub first: &'a ActionRecord,
+    hosts: HashSet<&'a TargetId>,
+    /// How often it was attempted. A drain counts once, since it is a state.
+    pub runs: u32,
+    /// The subjects whose action has ended. Later failures are those of its end.
+    ended: HashSet<ActionSubject<'a>>,
+    failures: u32,
+    /// The hosts whose latest attempt has failed.
+    failing: HashSet<&'a TargetId>,
+    error: Option<&'a str>,
+    /// When the last attempt began.
+    pub last: u64,
+}
+
+impl<'a> Attempts<'a> {
+    /// Groups records, which are in the order of time. The latest action comes last.
+    pub fn of(records: impl Iterator<Item = &'a ActionRecord>) -> Vec<Self> {
+        let mut all = Vec::<Self>::new();
+        for record in records {
+            match all.iter_mut().find(|attempts| attempts.includes(record)) {
+                Some(attempts) => attempts.add(record),
+                None if matches!(record.step, ActionStep::Started | ActionStep::Repeated) => {
+                    all.push(Self::new(record));
+                }
+                // The log lacks the start.
+                None => {}
+            }
+        }
+        all.sort_by_key(|attempts| attempts.last);
+        all
+    }
+
+    fn new(first: &'a ActionRecord) -> Self {
+        Self {
+            first,
+            hosts: [&first.target].into(),
+            runs: 1,
+            ended: HashSet::new(),
+            failures: 0,
+            failing: HashSet::new(),
+            error: None,
+            last: first.time,
+        }
+    }
+
+    fn includes(&self, record: &ActionRecord) -> bool {
+        let first = self.first;
+        (&first.rule, first.method) == (&record.rule, record.method)
+            && (first.method != ActionMethod::AgentRestart || first.service == record.service)
+    }
+
+    fn add(&mut self, record: &'a ActionRecord) {
+        let subject = (&record.target, &record.service);
+        match record.step {
+            ActionStep::Started | ActionStep::Repeated => {
+                self.ended.remove(&subject);
+                self.failing.remove(&record.target);
+                self.hosts.insert(&record.target);
+                self.runs += u32::from(record.method != ActionMethod::Drain);
+                self.last = record.time;
+            }
+            ActionStep::Failed if !self.ended.contains(&subject) => {
+                self.failures += 1;
+                self.failing.insert(&record.target);
+                self.error = record.error.as_deref();
+            }
+            ActionStep::Ended if record.method != ActionMethod::AgentRestart => {
+                self.ended.insert(subject);
+            }
+            _ => {}
+        }
+    }
+
+    /// Returns whether a drain has not worked, or any attempt of another action has failed.
+    pub fn has_failed(&self) -> bool {
+        match self.first.method {
+            ActionMethod::Drain => !self.failing.is_empty(),
+            _ => self.failures > 0,
+        }
+    }
+
+    /// Says what was done. Counts above `max_exact` are given as "more than" that.
+    pub fn text(&self, host_count: HostCount, max_exact: u32) -> String {
+        let count_hosts = |count: usize| match host_count {
+            HostCount::Omitted => String::new(),
+            HostCount::Exact => hosts(count as u32),
+            HostCount::AtLeast => format!("at least {}", hosts(count as u32)),
+        };
+        let on_hosts = |count| match host_count {
+            HostCount::Omitted => String::new(),
+            _ => format!(" on {}", count_hosts(count)),
+        };
+        let times = |count| match count {
+            1 => "once".to_owned(),
+            2 => "twice".to_owned(),
+            _ if count > max_exact => format!("more than {max_exact} times"),
+            _ => format!("{} times", number(count)),
+        };
+        let error = self.error.map(|error| format!(" ({error})"));
+        let (rule, error) = (&self.first.rule, error.unwrap_or_default());
+        if self.first.method == ActionMethod::Drain {
+            let drained = self.hosts.len().saturating_sub(self.failing.len());
+            let done = format!("{} drained", count_hosts(drained));
+            let failed = format!("rule {rule} failed{}{error}", on_hosts(self.failing.len()));
+            return match (drained, self.has_failed()) {
+                (_, false) => done.trim_start().to_owned(),
+                (0, true) => failed,
+                (_, true) => format!("{done}, but {failed}"),
+            };
+        }
+        let runs = format!("{}{}", times(self.runs), on_hosts(self.hosts.len()));
+        let (done, failed) = match self.first.method {
+            ActionMethod::AgentRestart => {
+                let service = self.first.service.as_deref().unwrap_or_default();
+                (
+                    format!("the agent restarted {service} {runs}"),
+                    format!("the agent's restart of {service} failed {runs}"),
+                )
+            }
+            _ => (
+                format!("rule {rule} ran {runs}"),
+                format!("rule {rule} failed {runs}"),
+            ),
+        };
+        match self.failures {
+            0 => done,
+            failures if failures >= self.runs => format!("{failed}{error}"),
+            failures => format!("{done} and failed {}{error}", times(failures)),
+        }
+    }
+}
+
+/// Appends the time of the last attempt to a text.
+pub(super) fn with_last_time(text: &str, is_repeated: bool, time: &str) -> String {
+    let last = if is_repeated { ", last" } else { "" };
+    format!("{text}{last} at {time}")
+}

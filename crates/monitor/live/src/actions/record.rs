@@ -1,0 +1,102 @@
+//! One step of an action. Records are stored and sent to other monitors: add fields with a default,
+//! and rename none.
+
+use heartprobe_fleet::TargetId;
+use serde::{Deserialize, Serialize};
+
+/// How an action reaches its host.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ActionMethod {
+    /// A rule takes the host out of a load balancer, DNS or a file.
+    Drain,
+    /// A rule runs a program.
+    Command,
+    /// A rule sends a request.
+    Webhook,
+    /// The host's agent restarts a service.
+    AgentRestart,
+    /// A method of a later release.
+    #[serde(other)]
+    Unknown,
+}
+
+/// What has happened to an action.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ActionStep {
+    /// Its first attempt began.
+    Started,
+    /// A further attempt began, after a failure or because of `repeat`.
+    Repeated,
+    /// An attempt to start or to end it failed.
+    Failed,
+    /// The rule no longer acts, or the agent's restart has finished.
+    Ended,
+    /// A step of a later release.
+    #[serde(other)]
+    Unknown,
+}
+
+/// One step of an action.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ActionRecord {
+    /// The same on all monitors of a cluster, except for a drain, which each monitor records.
+    pub id: u64,
+    /// When it happened, ms since the Unix epoch.
+    pub time: u64,
+    /// The host. For a rule on incidents, the group is empty and the target is the incident's id.
+    #[serde(flatten)]
+    pub target: TargetId,
+    /// The service, unless the action is about the whole host.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub service: Option<String>,
+    /// The name of the rule, or `on_failure` for an agent.
+    pub rule: String,
+    /// How it acts.
+    pub method: ActionMethod,
+    /// What happened.
+    pub step: ActionStep,
+    /// Why it failed, if that is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+}
+
+impl ActionRecord {
+    /// Returns whether it is a step of a rule with `trigger: incidents`.
+    pub fn is_about_incident(&self) -> bool {
+        self.target.group.is_empty()
+    }
+
+    /// Returns whether both are steps of one rule, on one host or service.
+    pub fn is_of_same_action(&self, other: &Self) -> bool {
+        (&self.target, &self.service, &self.rule, self.method)
+            == (&other.target, &other.service, &other.rule, other.method)
+    }
+
+    /// Says what happened, without naming the host or the service.
+    pub fn text(&self) -> String {
+        use ActionMethod::{AgentRestart, Command, Drain, Webhook};
+        use ActionStep::{Ended, Failed, Repeated, Started};
+
+        let rule = &self.rule;
+        let text = match (self.method, self.step) {
+            (AgentRestart, Started) => "the agent restarts the service".to_owned(),
+            (AgentRestart, Ended) => "the agent's restart has finished".to_owned(),
+            (AgentRestart, Failed) => "the agent's restart failed".to_owned(),
+            (Drain, Started) => format!("drained by rule {rule}"),
+            (Drain, Ended) => format!("no longer drained by rule {rule}"),
+            (Command, Started) => format!("rule {rule} runs its command"),
+            (Command, Repeated) => format!("rule {rule} runs its command again"),
+            (Webhook, Started) => format!("rule {rule} calls its webhook"),
+            (Webhook, Repeated) => format!("rule {rule} calls its webhook again"),
+            (_, Failed) => format!("rule {rule} failed"),
+            (_, Ended) => format!("rule {rule} no longer applies"),
+            _ => format!("rule {rule} acts"),
+        };
+        match &self.error {
+            Some(error) => format!("{text}: {error}"),
+            None => text,
+        }
+    }
+}

@@ -1,0 +1,109 @@
+//! The steps of actions as rows of an incident's timeline.
+
+use std::sync::Arc;
+
+use heartprobe_fleet::TargetId;
+use heartprobe_incident_types::{Incident, text::names};
+use serde::{Deserialize, Serialize};
+
+use super::{
+    ActionBoard,
+    episode::has_several_hosts,
+    record::{ActionMethod, ActionRecord, ActionStep},
+};
+use crate::incidents::report::rfc3339;
+
+/// The same step on several hosts within this time makes one row, ms.
+const JOINED_WITHIN: u64 = 10_000;
+
+/// How many rows a timeline has at most. The newest ones stay.
+const MAX_ROWS: usize = 100;
+
+/// How many hosts a row names.
+const NAMED: usize = 3;
+
+/// A step of an action on an incident, or on some of its hosts.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IncidentAction {
+    /// When it happened to the first host.
+    pub time: String,
+    /// The name of the rule, or `on_failure` for an agent.
+    pub rule: String,
+    /// How it acts.
+    pub method: ActionMethod,
+    /// What happened.
+    pub step: ActionStep,
+    /// To how many hosts; 0 for a rule on incidents.
+    pub hosts: u32,
+    /// The same for people.
+    pub text: String,
+}
+
+struct TimelineRow<'a> {
+    first: &'a ActionRecord,
+    hosts: Vec<&'a TargetId>,
+}
+
+impl TimelineRow<'_> {
+    fn may_join(&self, record: &ActionRecord) -> bool {
+        let first = self.first;
+        (&first.rule, first.method, first.step) == (&record.rule, record.method, record.step)
+            && (&first.service, &first.error) == (&record.service, &record.error)
+            && self.hosts.last() != Some(&&record.target)
+            && first.target != record.target
+    }
+
+    fn describe(mut self, incident: &Incident) -> IncidentAction {
+        let first = self.first;
+        self.hosts.sort_unstable();
+        self.hosts.dedup();
+        self.hosts.retain(|_| !first.is_about_incident());
+        let hosts = names(self.hosts.iter().map(|id| id.target.to_string()), NAMED);
+        let service = first.service.as_ref();
+        let service =
+            service.filter(|&service| incident.headline.service.as_ref() != Some(service));
+        let subject = match (service, has_several_hosts(incident) && !hosts.is_empty()) {
+            (Some(service), true) => format!("{service} on {hosts}: "),
+            (Some(service), false) => format!("{service}: "),
+            (None, true) => format!("{hosts}: "),
+            (None, false) => String::new(),
+        };
+        IncidentAction {
+            time: rfc3339(first.time),
+            rule: first.rule.clone(),
+            method: first.method,
+            step: first.step,
+            hosts: self.hosts.len() as u32,
+            text: subject + &first.text(),
+        }
+    }
+}
+
+impl ActionBoard {
+    /// Returns the actions in the timeline of an incident, oldest first.
+    pub fn timeline(&self, incident: &Incident) -> Vec<IncidentAction> {
+        let headline = &incident.headline;
+        let mut records = self.log.of_target(&TargetId {
+            group: "".into(),
+            target: headline.id.as_str().into(),
+        });
+        if headline.is_of_hosts() || headline.short_group().is_some() {
+            records.extend(self.of_members(incident));
+            records.sort_by_key(|record| record.time);
+        }
+        let mut rows = Vec::<TimelineRow<'_>>::new();
+        for record in records.iter().map(Arc::as_ref) {
+            let recent = rows.iter_mut().rev().take(MAX_ROWS);
+            let mut recent = recent.take_while(|row| record.time - row.first.time < JOINED_WITHIN);
+            match recent.find(|row| row.may_join(record)) {
+                Some(row) => row.hosts.push(&record.target),
+                None => rows.push(TimelineRow {
+                    first: record,
+                    hosts: vec![&record.target],
+                }),
+            }
+        }
+        let newest = rows.drain(rows.len().saturating_sub(MAX_ROWS)..);
+        newest.map(|row| row.describe(incident)).collect()
+    }
+}

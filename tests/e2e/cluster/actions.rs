@@ -1,0 +1,114 @@
+//! Every monitor of a cluster shows what the rules have done, also after a restart.
+
+use std::time::Duration;
+
+use heartprobe_tests::{
+    behaviour::{answer, silent},
+    cluster::{ALIVE, Cluster, HOST, configure, until_all_up},
+    config::fleet,
+    daemon::{Daemon, folder, heartprobe},
+    grafana::list,
+    net::Namespace,
+    process::{eventually, poll},
+    require_root,
+};
+use rustix::process::Signal;
+use serde_json::Value;
+
+const WITHIN: Duration = Duration::from_mins(2);
+
+/// The command fails once, as ssh does with a wrong key, and then runs in vain.
+const RULES: &str = r#"
+actions:
+  - {name: drain, agent_check: {listen: "127.0.0.1:9864"}}
+  - name: restart
+    command: {start: [sh, -c, 'test -e "$0" || { touch "$0"; exit 255; }', FOLDER/tried]}
+  - name: pager
+    trigger: incidents
+    for: 10s
+    command: {start: [sh, -c, 'echo "$HEARTPROBE_SUMMARY" >>"$0"', FOLDER/pages]}
+"#;
+
+const TRIED: &str = "rule restart ran twice and failed once (sh failed: exit status: 255)";
+
+fn texts(rows: &Value, field: &str) -> Vec<String> {
+    let texts = list(rows).map(|row| row[field].as_str().unwrap().to_owned());
+    texts.collect()
+}
+
+/// Returns the steps of a rule in the host's history, oldest first.
+fn steps(monitor: &Daemon<'_>, rule: &str) -> Vec<String> {
+    let page = monitor.json(&format!("events?target={HOST}&actions=true"));
+    let actions = list(&page["events"]).map(|event| event["action"].clone());
+    let actions: Value = actions.filter(|action| action["rule"] == rule).collect();
+    texts(&actions, "step").into_iter().rev().collect()
+}
+
+#[track_caller]
+fn until_steps(monitor: &Daemon<'_>, drain: &[&str], restart: &[&str]) {
+    let both = || [steps(monitor, "drain"), steps(monitor, "restart")];
+    let agrees = eventually(WITHIN, || both() == [drain, restart]);
+    assert!(agrees, "{:?}\n{}", both(), monitor.log());
+}
+
+fn run(namespace: &Namespace, arguments: &[&str]) -> String {
+    let output = namespace.enter(|| heartprobe().args(arguments).output());
+    String::from_utf8(output.unwrap().stdout).unwrap()
+}
+
+#[test]
+fn drain_and_failing_restart_are_in_the_page_and_on_every_monitor() {
+    require_root!();
+    let (cluster, files) = (Cluster::new(3), folder());
+    let [host, _alive] = cluster.start_hosts();
+    let rest = fleet(&[HOST, ALIVE]) + &RULES.replace("FOLDER", files.path().to_str().unwrap());
+    let start = |number| {
+        let config = configure(number, &cluster.addresses(), &rest);
+        cluster.start_by(heartprobe(), number, &config)
+    };
+    let monitors = [0, 1, 2].map(start);
+    until_all_up(&monitors);
+
+    host.now(silent());
+    let restarts = ["started", "failed", "repeated"];
+    for (number, monitor) in monitors.iter().enumerate() {
+        until_steps(monitor, &["started"], &restarts);
+        let shows_effects = || {
+            let row = run(cluster.namespace(number), &["targets", HOST]);
+            row.contains("; drained since ") && row.contains(TRIED)
+        };
+        assert!(eventually(WITHIN, shows_effects), "{}", monitor.log());
+        let events = monitor.json("events");
+        assert!(list(&events["events"]).all(|event| event.get("action").is_none()));
+    }
+    let read_page = || std::fs::read_to_string(files.path().join("pages")).ok();
+    let page = poll(WITHIN, || read_page().filter(|text| text.ends_with('\n'))).unwrap();
+    assert!(page.contains("drained") && page.contains(TRIED), "{page}");
+    for (number, monitor) in monitors.iter().enumerate() {
+        assert!(monitor.metrics().contains(TRIED));
+        assert!(run(cluster.namespace(number), &["status"]).contains(TRIED));
+    }
+
+    host.now(answer());
+    let restarts = [&restarts[..], &["ended"]].concat();
+    for monitor in &monitors {
+        until_steps(monitor, &["started", "ended"], &restarts);
+    }
+    // Without peers, only the disk has the history.
+    let [first, second, last] = monitors;
+    drop((first, second));
+    let last = last.restart(Signal::TERM);
+    until_steps(&last, &["started", "ended"], &restarts);
+    let incidents = last.json("incidents?since=1h&kind=down");
+    let id = &texts(&incidents["incidents"], "id")[0];
+    let timeline = run(cluster.namespace(2), &["incidents", id]);
+    for row in [
+        "drained by rule drain",
+        "rule restart failed: sh failed: exit status: 255",
+        "rule restart runs its command again",
+        "rule pager runs its command",
+        "no longer drained by rule drain",
+    ] {
+        assert!(timeline.contains(row), "{timeline}");
+    }
+}
