@@ -10,7 +10,6 @@ mod network;
 #[cfg(test)]
 mod picture;
 mod plain;
-mod remedies;
 mod story;
 
 use std::{

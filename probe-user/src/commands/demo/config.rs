@@ -12,8 +12,10 @@ use heartprobe_yaml::keys;
 use super::{
     fleet::{GROUPS, Host},
     network::Addresses,
-    remedies,
 };
+
+/// Lists the hosts that are out of service.
+const DRAINED_TEMPLATE: &str = "{% for group in groups %}{% for host in group.out %}{{ host.target }} {% endfor %}{% endfor %}";
 
 /// Writes the key and the configuration into a folder, and returns the configuration's path.
 pub fn write_config(folder: &Path, addresses: &Addresses, key: [u8; 16]) -> io::Result<PathBuf> {
@@ -43,7 +45,7 @@ pub fn write_config(folder: &Path, addresses: &Addresses, key: [u8; 16]) -> io::
         config = config.replace(&format!("${group}"), &targets.collect::<String>());
     }
     let config = config.replace("$folder", &serde_json::to_string(folder)?);
-    fs::write(folder.join("drained.j2"), remedies::DRAINED_TEMPLATE)?;
+    fs::write(folder.join("drained.j2"), DRAINED_TEMPLATE)?;
     let file = folder.join("heartprobe.yml");
     fs::write(&file, config)?;
     Ok(file)

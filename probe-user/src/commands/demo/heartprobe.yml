@@ -12,7 +12,7 @@ incidents:
   slow_rise: 120ms        # use 20ms for real hosts, which do not wait for this machine
   slow_margin: 500ms      # the hosts share the CPUs with whatever else runs here
 
-actions:                  # remedies.rs reads what these rules leave in the folder
+actions:                  # the hung service returns once story.rs finds the file "restarted"
   - name: drain
     groups: [db]
     states: [zombie]

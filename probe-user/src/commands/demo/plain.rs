@@ -4,16 +4,24 @@ use std::{collections::BTreeMap, time::Duration};
 
 use heartprobe_os::stdout;
 use heartprobe_verdicts::verdict::State;
-use heartprobe_web::api::{delays::DelayReport, summary::FleetSummary};
+use heartprobe_web::api::{
+    delays::DelayReport,
+    events::{EventPage, ListedEvent},
+    summary::FleetSummary,
+};
 use tokio::time::sleep;
 
 use super::story::Story;
 use crate::commands::{
     api::ApiClient,
+    events::PrintedEvents,
     words::{loss, millis},
 };
 
 const POLL: Duration = Duration::from_secs(1);
+
+/// The demo's rules act on this group.
+const ACTIONS: &str = "events?group=db&actions=true&since=1m&limit=1000";
 
 /// How many of the slowest hosts are named.
 const SLOWEST: usize = 3;
@@ -23,6 +31,7 @@ pub async fn print(api: &ApiClient, story: &Story) -> anyhow::Result<()> {
     let mut last_lines = Vec::new();
     let mut open_scopes = BTreeMap::new();
     let mut has_printed_delays = false;
+    let mut printed = PrintedEvents::default();
     loop {
         sleep(POLL).await;
         let fleet: FleetSummary = api.get("summary").await?;
@@ -49,6 +58,13 @@ pub async fn print(api: &ApiClient, story: &Story) -> anyhow::Result<()> {
             has_printed_delays = true;
             for line in delay_lines(&api.get("delays").await?) {
                 print(&line)?;
+            }
+        }
+
+        let page: EventPage<ListedEvent> = api.get(ACTIONS).await?;
+        for ListedEvent { event, action, .. } in printed.add(page.events).iter().rev() {
+            if action.is_some() {
+                print(&format!("    {}: {}", event.target, event.cause))?;
             }
         }
 

@@ -1,17 +1,14 @@
 //! What goes wrong in the demo, and when. One fault follows another, and then the story repeats.
 
 use std::{
-    fmt,
+    fmt, fs,
     ops::{Range, RangeInclusive},
     path::PathBuf,
     sync::OnceLock,
     time::Instant,
 };
 
-use super::{
-    fleet::{CACHE, DB, Host, RACKS, REROUTED_SITE, SLOW_RACK, WEB},
-    remedies::Remedy,
-};
+use super::fleet::{CACHE, DB, Host, RACKS, REROUTED_SITE, SLOW_RACK, WEB};
 
 /// The length of the story in seconds.
 const ROUND: u64 = 150;
@@ -27,7 +24,9 @@ pub enum Scene {
     RackBack(u8),
     Reroute,
     Reboot(Host),
-    ServiceHangs(Host, Remedy),
+    ServiceHangs(Host),
+    /// The rule `restart` has run for the host.
+    ServiceRestarted(Host),
     Overload(Host),
     Partition(u8),
     BackupFails,
@@ -66,11 +65,14 @@ impl Story {
 
     pub fn scene(&self) -> Scene {
         match Scene::at(self.seconds()) {
-            Scene::ServiceHangs(host, _) => {
-                Scene::ServiceHangs(host, Remedy::read(&self.folder, host))
-            }
+            Scene::ServiceHangs(host) if self.is_restarted(host) => Scene::ServiceRestarted(host),
             scene => scene,
         }
+    }
+
+    fn is_restarted(&self, host: Host) -> bool {
+        let restarted = fs::read_to_string(self.folder.join("restarted"));
+        restarted.is_ok_and(|name| name.trim_end() == host.to_string())
     }
 }
 
@@ -89,7 +91,7 @@ impl Scene {
             // Only once, because a reboot in every round would add up to a rolling restart.
             48..60 if seconds < ROUND => Self::Reboot(host(12, WEB)),
             32..60 => Self::Reroute,
-            60..76 => Self::ServiceHangs(host(17, DB), Remedy::Pending),
+            60..76 => Self::ServiceHangs(host(17, DB)),
             76..91 => Self::Overload(host(2, CACHE)),
             91..113 => Self::Partition(rack(22)),
             113..128 => Self::BackupFails,
@@ -102,7 +104,7 @@ impl Scene {
     }
 
     pub fn hangs(self, host: Host) -> bool {
-        matches!(self, Self::ServiceHangs(own, remedy) if own == host && remedy != Remedy::Restarted)
+        self == Self::ServiceHangs(host)
     }
 
     /// Returns whether a ping from one host gets a reply from another.
@@ -135,17 +137,13 @@ impl fmt::Display for Scene {
                 f,
                 "{host} reboots. It has five minutes to come back, so nobody is paged."
             ),
-            Self::ServiceHangs(host, Remedy::Pending) => write!(
+            Self::ServiceHangs(host) => write!(
                 f,
-                "3/6 Postgres hangs on {host}. The host still replies, so it is a zombie."
+                "3/6 Postgres hangs on {host}. Two rules watch for that: drain and restart."
             ),
-            Self::ServiceHangs(host, Remedy::Drained) => write!(
+            Self::ServiceRestarted(host) => write!(
                 f,
-                "3/6 Postgres hangs on {host}. A rule has drained it from the load balancer."
-            ),
-            Self::ServiceHangs(host, Remedy::Restarted) => write!(
-                f,
-                "3/6 A second rule has restarted Postgres on {host}, so it returns to service."
+                "3/6 Postgres works again on {host}. Its history shows what the rules did."
             ),
             Self::Overload(host) => write!(
                 f,
@@ -177,9 +175,8 @@ mod tests {
             rack: 1,
             slot: *DB.start(),
         };
-        let remedies =
-            [Remedy::Drained, Remedy::Restarted].map(|own| Scene::ServiceHangs(host, own));
-        for scene in (0..ROUND).map(Scene::at).chain(remedies) {
+        let restarted = Scene::ServiceRestarted(host);
+        for scene in (0..ROUND).map(Scene::at).chain([restarted]) {
             assert!(scene.to_string().len() < 80, "{scene}");
         }
     }
