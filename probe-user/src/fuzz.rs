@@ -21,6 +21,10 @@ use heartprobe_mesh_agent::{
 use heartprobe_net::network;
 use heartprobe_pipeline::{SavedCounters, SavedVerdicts};
 use heartprobe_time::Moment;
+use heartprobe_verdicts::{
+    agent_note::{AgentNote, HeardNotes, LastHeartbeat},
+    session::Senders,
+};
 use heartprobe_yaml::problem::Problems;
 use probe_common::{
     beat::Beat,
@@ -29,7 +33,7 @@ use probe_common::{
     pong::Pong,
     row::Row,
     siphash::{Key, siphash24_bytes},
-    wire::Packet,
+    wire::{LEN, Packet},
     witness::{self, WitnessRequest},
 };
 
@@ -37,8 +41,9 @@ use probe_common::{
 pub type Parser = fn(&[u8]);
 
 /// Each parser by its name, which is also that of its fuzz target and of the folder with its samples.
-pub const PARSERS: [(&str, Parser); 13] = [
+pub const PARSERS: [(&str, Parser); 14] = [
     ("wire", wire),
+    ("agent_note", agent_note),
     ("mesh", mesh),
     ("answer", answer),
     ("config", config),
@@ -70,6 +75,20 @@ pub fn wire(bytes: &[u8]) {
         assert_eq!(again.message().ok(), Some(message));
         WitnessRequest::read(&message);
         witness::read_report(&message);
+    }
+}
+
+/// The notes about one service, one after the other, from somebody who has the key.
+pub fn agent_note(bytes: &[u8]) {
+    let (mut notes, beat, at) = (HeardNotes::default(), LastHeartbeat::default(), Moment(1));
+    let packets = bytes.chunks(LEN).map(Packet::from_bytes);
+    for message in packets.filter_map(|packet| packet.ok()?.message().ok()) {
+        if let Some(note) = AgentNote::decode(&message) {
+            assert_eq!(AgentNote::decode(&note.encode(&message)), Some(note));
+        }
+        notes.receive(&message, at, beat, &Senders::default());
+        let text = notes.failure(beat, at).map(ToString::to_string);
+        assert!(!text.is_some_and(|text| text.contains(heartprobe_values::is_invisible)));
     }
 }
 

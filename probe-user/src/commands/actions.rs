@@ -199,6 +199,7 @@ impl TestArgs {
         let report = IncidentReport {
             mesh: None,
             tried: None,
+            check: None,
             measurement: None,
             id: "test".to_owned(),
             kind: IncidentKind::Down,

@@ -168,6 +168,9 @@ fn row(incident: &IncidentReport, now: &ZonedDateTime) -> [String; 8] {
 /// dropped it, because it would contradict the current count beside it.
 fn cause(incident: &IncidentReport) -> String {
     let cause = &incident.cause;
+    if let Some(check) = &incident.check {
+        return check.to_string();
+    }
     if incident.until.is_some() || incident.is_of_restarts() || incident.summary.contains(cause) {
         return cause.clone();
     }

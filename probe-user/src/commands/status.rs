@@ -272,6 +272,7 @@ pub fn text(fleet: &FleetSummary, selected: &str, monitor: &str) -> String {
         rows => fmt::from_fn(|f| write_table(f, rows, Alignment::Left)).to_string(),
     };
     text += &table;
+    text.extend(fleet.failed_checks.iter().map(|hosts| format!("{hosts}\n")));
     text.extend(other_notes(fleet, monitor).map(|note| format!("{note}\n")));
     text.extend(previous_key::line(fleet));
     let is_present = |state: &State| {

@@ -8,6 +8,7 @@ use std::{
 };
 
 use heartprobe_fleet::TargetId;
+use heartprobe_verdicts::check_failure::FailedCheck;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::{
@@ -277,6 +278,9 @@ pub struct Incident {
     /// For flapping: the service that is the reason on most hosts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub crash_loop: Option<CrashLoop>,
+    /// The most common reason why the checks of its services fail or last failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub check: Option<FailedCheck>,
     /// For loss or delay in a scope of several sites: the affected ones, the worst first.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub worst_sites: String,
@@ -362,6 +366,7 @@ impl Incident {
             is_of_requests: false,
             has_dead_paths: false,
             crash_loop: None,
+            check: None,
             worst_sites: String::new(),
             worst_site: String::new(),
             onset: None,

@@ -8,6 +8,7 @@
 
 #![forbid(unsafe_code)]
 
+mod check_text;
 #[cfg(test)]
 mod churn;
 #[doc(hidden)]

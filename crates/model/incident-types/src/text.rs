@@ -106,6 +106,9 @@ impl Locale {
             (_, _, Some(flaps)) => format!("{}; {flaps}", self.hosts_summary(incident, has_dates)),
             (_, _, None) => self.hosts_summary(incident, has_dates),
         };
+        if let Some(check) = incident.check_as_clause() {
+            summary = format!("{summary}; {check}");
+        }
         if !incident.worst_sites.is_empty() && incident.recovered.is_none() {
             summary = format!("{summary}; worst first: {}", incident.worst_sites);
         }
@@ -232,6 +235,7 @@ impl Locale {
             },
         };
         let cause = current_cause(headline, count, has_total);
+        let cause = incident.check_as_cause().unwrap_or(cause);
         let scope = headline.scope_text();
         let among = format!(" ({})", hosts.trim_end());
         let among = if hosts.is_empty() { "" } else { &among };

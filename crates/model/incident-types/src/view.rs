@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use heartprobe_fleet::Fleet;
-use heartprobe_verdicts::cause::Cause;
+use heartprobe_verdicts::{cause::Cause, check_failure::FailedCheck};
 use probe_common::index::TargetIndex;
 
 use crate::{
@@ -106,8 +106,13 @@ pub trait FleetView {
         false
     }
 
-    /// Returns the cause of a host's verdict.
+    /// Returns the cause of a host's verdict, without failed checks: it becomes a label of alerts.
     fn cause(&self, host: TargetIndex) -> Option<Cause>;
+
+    /// Returns the known reasons why the services of a host are dead; `None` if none is dead.
+    fn failed_checks(&self, _host: TargetIndex) -> Option<Vec<FailedCheck>> {
+        None
+    }
 
     /// Returns how much these hosts suffer from a symptom, if it has a measure and they show it.
     fn measure(&self, kind: IncidentKind, hosts: &[TargetIndex]) -> Option<Measurement>;

@@ -1,5 +1,6 @@
 //! The guarantees, and the choice of scopes, in virtual time.
 
+mod checks;
 #[path = "../../incident-types/src/churn.rs"]
 pub mod churn;
 mod contract;

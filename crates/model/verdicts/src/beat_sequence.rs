@@ -84,6 +84,11 @@ impl BeatSequence {
             self.start_over();
         }
         self.beat.seq += 1;
+        self.current(now, host)
+    }
+
+    /// Returns the last beat as if it were sent at `now`, for the [notes](crate::agent_note).
+    pub const fn current(&self, now: Moment, host: HostHealth) -> Message {
         Message {
             time: self.time_at(now),
             health: host.health,

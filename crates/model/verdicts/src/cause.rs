@@ -1,11 +1,13 @@
 //! Why a target or a service is in its state.
 
+mod checks;
 mod facts;
 
 use std::{fmt, net::IpAddr, sync::Arc};
 
 pub use self::facts::{CauseFacts, CauseKind};
 use super::{
+    check_failure::FailedCheck,
     connection::{FailedProbe, Failure},
     rejection::RejectionReason,
     trace::PathEnd,
@@ -91,6 +93,8 @@ pub enum Cause {
     WrongKey(Arc<Self>),
     /// Another cause, and where the path to the host ends.
     Traced(Arc<(Self, PathEnd)>),
+    /// Another cause, and why the checks of its services have not passed.
+    Checked(Arc<(Self, Vec<FailedCheck>)>),
 }
 
 /// One of the services of [`Cause::ServicesDead`].
@@ -135,6 +139,7 @@ impl Cause {
             Self::ServicesDead(services) => Some(&services.first()?.name),
             Self::WrongKey(cause) => cause.dead_service(),
             Self::Traced(traced) => traced.0.dead_service(),
+            Self::Checked(checked) => checked.0.dead_service(),
             _ => None,
         }
     }
@@ -192,6 +197,7 @@ impl Cause {
             Self::Failed(ref failed) => (28, failed.failure.to_number().into()),
             Self::WrongKey(ref cause) => return cause.to_bits(),
             Self::Traced(ref traced) => return traced.0.to_bits(),
+            Self::Checked(ref checked) => return checked.0.to_bits(),
         };
         u64::from(figure.min(Self::MAX_FIGURE)) << Self::KIND_BITS | cause
     }
@@ -317,6 +323,7 @@ impl fmt::Display for Cause {
             Self::Removed => f.write_str("no longer configured"),
             Self::WrongKey(cause) => write!(f, "{cause}; {}", Self::WRONG_KEY),
             Self::Traced(traced) => write!(f, "{}; {}", traced.0, traced.1),
+            Self::Checked(checked) => checks::write(f, &checked.0, &checked.1),
         }
     }
 }

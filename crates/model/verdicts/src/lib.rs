@@ -2,11 +2,13 @@
 
 #![forbid(unsafe_code)]
 
+pub mod agent_note;
 pub mod audit;
 pub mod availability;
 pub mod baseline;
 pub mod beat_sequence;
 pub mod cause;
+pub mod check_failure;
 pub mod confirm;
 pub mod connection;
 pub mod flapping;
@@ -15,6 +17,7 @@ pub mod host;
 pub mod loss;
 pub mod mass_failure;
 pub mod mtu;
+pub mod output;
 pub mod path;
 pub mod rejection;
 pub mod session;

@@ -6,6 +6,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod agent_notes;
 pub mod agreement;
 pub mod ballot;
 mod beats;

@@ -8,6 +8,7 @@ use std::ops::Range;
 use heartprobe_verdicts::{
     availability::LapseKind,
     cause::{CauseFacts, CauseKind},
+    check_failure::{CheckFailure, CheckFailureKind, FailedCheck},
     verdict::State,
 };
 use serde::{Deserialize, Serialize};
@@ -21,6 +22,16 @@ struct StoredFacts {
     total: Option<u8>,
     names: Vec<Range<usize>>,
     wrong_key: bool,
+}
+
+/// A list of these follows the [`StoredFacts`], unless it is empty.
+#[derive(Serialize, Deserialize)]
+struct StoredCheck {
+    service: Range<usize>,
+    kind: u8,
+    number: u32,
+    program: Range<usize>,
+    output: Range<usize>,
 }
 
 impl PastEvent {
@@ -38,12 +49,34 @@ impl PastEvent {
             names: facts.names.iter().filter_map(|name| place(name)).collect(),
             wrong_key: facts.wrong_key,
         };
-        postcard::to_extend(&stored, bytes)
+        let bytes = postcard::to_extend(&stored, bytes)?;
+        if facts.checks.is_empty() {
+            return Ok(bytes);
+        }
+        let checks = facts.checks.iter().map(|check| StoredCheck {
+            service: place(&check.service).unwrap_or_default(),
+            kind: check.failure.kind as u8,
+            number: check.failure.number,
+            program: place(&check.failure.program).unwrap_or_default(),
+            output: place(&check.failure.output).unwrap_or_default(),
+        });
+        postcard::to_extend(&checks.collect::<Vec<_>>(), bytes)
     }
 
     /// Sets the facts from the bytes of [`Self::write_facts`], or else from the text.
     pub(crate) fn read_facts(&mut self, bytes: &[u8]) {
-        if let Ok(stored) = postcard::from_bytes::<StoredFacts>(bytes) {
+        if let Ok((stored, rest)) = postcard::take_from_bytes::<StoredFacts>(bytes) {
+            let text = |place: Range<usize>| self.cause.get(place).unwrap_or_default().into();
+            let checks: Vec<StoredCheck> = postcard::from_bytes(rest).unwrap_or_default();
+            let checks = checks.into_iter().map(|check| FailedCheck {
+                service: text(check.service),
+                failure: CheckFailure {
+                    kind: CheckFailureKind::from_number(check.kind),
+                    number: check.number,
+                    program: text(check.program),
+                    output: text(check.output),
+                },
+            });
             let names = stored.names.into_iter();
             let names = names.filter_map(|place| self.cause.get(place));
             self.facts = CauseFacts {
@@ -52,6 +85,7 @@ impl PastEvent {
                 total: stored.total,
                 names: names.map(Into::into).collect(),
                 wrong_key: stored.wrong_key,
+                checks: checks.collect(),
             };
         }
         self.complete_facts();

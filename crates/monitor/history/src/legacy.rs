@@ -4,6 +4,9 @@
 
 use heartprobe_verdicts::cause::{CauseFacts, CauseKind};
 
+/// Follows a failed check in the event of a zombie, so that older releases see a dead service.
+pub const DEAD_SERVICE_ENDING: &str = "; the agent reported failure";
+
 /// The causes that are known by how they begin.
 const BEGINNINGS: [(&str, CauseKind); 9] = [
     ("maintenance has ended", CauseKind::MaintenanceEnds),

@@ -104,9 +104,13 @@ impl PastEvent {
         change: [Option<State>; 2],
         cause: &Cause,
     ) -> Self {
+        let mut text = cause.to_string();
+        if change[1] == Some(State::Zombie) && !cause.checks().is_empty() {
+            text.push_str(crate::legacy::DEAD_SERVICE_ENDING);
+        }
         Self {
             facts: cause.facts(),
-            ..Self::with_text(id, time, subject, change, cause.to_string())
+            ..Self::with_text(id, time, subject, change, text)
         }
     }
 

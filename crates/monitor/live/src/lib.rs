@@ -8,6 +8,7 @@
 pub mod actions;
 pub mod agent_restarts;
 pub mod causes;
+pub mod check_failures;
 pub mod delivery;
 pub mod disputes;
 pub mod events;

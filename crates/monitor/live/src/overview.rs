@@ -378,11 +378,12 @@ impl Overview<'_> {
                 key.is_some_and(|key| flapping.contains(&key))
             }
         };
+        let cause = verdict.cause(|_| service.name.clone());
         Some(SubjectReading {
             target: self.fleet.target(index)?,
             index,
             verdict,
-            cause: verdict.cause(|_| service.name.clone()),
+            cause: (self.own.live.check_failures).explain_service(cause, &self.fleet, service),
             is_flapping,
             loss: None,
             maintenance: self.maintenance_of(index),
@@ -427,7 +428,8 @@ impl Overview<'_> {
             (self.service_verdict(number), service.name.clone())
         };
         let probe = self.fleet.class_of(target).probe;
-        cause_with_service(verdict, probe, self.fleet.services_of(index).map(service))
+        let cause = cause_with_service(verdict, probe, self.fleet.services_of(index).map(service));
+        (self.own.live.check_failures).explain_host(cause, verdict.state(), &self.fleet, index)
     }
 
     fn maintenance_of(&self, index: TargetIndex) -> Option<&MaintenanceWindow> {

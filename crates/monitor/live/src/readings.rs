@@ -214,7 +214,9 @@ impl<'a> ServiceReading<'a> {
 
     /// Returns why it is in its state.
     pub fn cause(&self) -> Cause {
-        self.verdict.cause(|_| self.service.name.clone())
+        let Snapshot { live, fleet, .. } = self.snapshot;
+        let cause = self.verdict.cause(|_| self.service.name.clone());
+        (live.check_failures).explain_service(cause, fleet, self.service)
     }
 
     /// Returns the length of the restart that it has announced, counted from its last beat.
@@ -288,11 +290,9 @@ impl<'a> TargetReading<'a> {
         {
             return Cause::Failed(failure);
         }
-        self.snapshot
-            .live
-            .published
-            .causes
-            .complete(self.index, self.with_wrong_key(cause))
+        let Snapshot { live, fleet, .. } = self.snapshot;
+        let cause = (live.published.causes).complete(self.index, self.with_wrong_key(cause));
+        (live.check_failures).explain_host(cause, self.verdict.state(), fleet, self.index)
     }
 
     /// Adds invalid signatures to a cause that they can explain.

@@ -7,7 +7,7 @@ use std::{
 
 use heartprobe_fleet::{Fleet, Service};
 use heartprobe_time::Moment;
-use heartprobe_verdicts::verdict::State;
+use heartprobe_verdicts::{check_failure::CheckFailure, verdict::State};
 
 use crate::{overview::Overview, verdicts::Verdict};
 
@@ -19,8 +19,19 @@ pub(crate) type ServiceSizes = BTreeMap<(Arc<str>, u32), u64>;
 pub struct ServiceCounts {
     /// How many there are.
     pub hosts: u64,
-    /// The states and causes of those that are not up, each with how many have it.
-    pub not_up: Vec<(Verdict, u64)>,
+    /// Those that are not up.
+    pub not_up: Vec<AlikeServices>,
+}
+
+/// Services with the same state and cause, whose checks fail for the same reason.
+#[derive(Clone, Debug)]
+pub struct AlikeServices {
+    /// Their verdict, without a time.
+    pub verdict: Verdict,
+    /// Why their checks fail. It has an output only if that is the same for all.
+    pub failure: Option<CheckFailure>,
+    /// How many they are.
+    pub hosts: u64,
 }
 
 impl ServiceCounts {
@@ -28,10 +39,10 @@ impl ServiceCounts {
     pub fn in_state(&self, state: State) -> u64 {
         let not_up = self.not_up.iter();
         match state {
-            State::Up => self.hosts - not_up.map(|(_, count)| count).sum::<u64>(),
+            State::Up => self.hosts - not_up.map(|alike| alike.hosts).sum::<u64>(),
             _ => not_up
-                .filter(|(verdict, _)| verdict.state() == state)
-                .map(|(_, count)| count)
+                .filter(|alike| alike.verdict.state() == state)
+                .map(|alike| alike.hosts)
                 .sum(),
         }
     }
@@ -39,16 +50,26 @@ impl ServiceCounts {
     /// Adds the services of other hosts.
     pub fn add(&mut self, other: &Self) {
         self.hosts += other.hosts;
-        for &(verdict, count) in &other.not_up {
-            self.add_not_up(verdict, count);
+        for alike in &other.not_up {
+            self.add_not_up(alike.verdict, alike.failure.as_ref(), alike.hosts);
         }
     }
 
-    fn add_not_up(&mut self, verdict: Verdict, count: u64) {
-        let verdict = verdict.at(Moment(0));
-        match self.not_up.iter_mut().find(|(known, _)| *known == verdict) {
-            Some((_, known)) => *known += count,
-            None => self.not_up.push((verdict, count)),
+    fn add_not_up(&mut self, verdict: Verdict, failure: Option<&CheckFailure>, hosts: u64) {
+        let (verdict, reason) = (verdict.at(Moment(0)), failure.map(CheckFailure::reason));
+        let alike = self.not_up.iter_mut().find(|alike| {
+            alike.verdict == verdict && alike.failure.as_ref().map(CheckFailure::reason) == reason
+        });
+        let Some(alike) = alike else {
+            return self.not_up.push(AlikeServices {
+                verdict,
+                failure: failure.cloned(),
+                hosts,
+            });
+        };
+        alike.hosts += hosts;
+        if let Some(shared) = (alike.failure.as_mut()).filter(|shared| Some(&**shared) != failure) {
+            shared.output = Box::default();
         }
     }
 }
@@ -66,6 +87,25 @@ impl Overview<'_> {
 
     /// Counts services by their name and the number of their group.
     pub fn services_by_name(&self) -> BTreeMap<(Arc<str>, u32), ServiceCounts> {
+        self.count_services(|_, _| None)
+    }
+
+    /// Works like [`Self::services_by_name`], and also tells apart why checks fail.
+    pub fn services_by_name_and_failure(&self) -> BTreeMap<(Arc<str>, u32), ServiceCounts> {
+        let failures = &self.own.live.check_failures;
+        self.count_services(|verdict, service| {
+            failures.behind(
+                &verdict.cause(|_| service.name.clone()),
+                &self.fleet,
+                service,
+            )
+        })
+    }
+
+    fn count_services(
+        &self,
+        failure: impl Fn(Verdict, &Service) -> Option<Arc<CheckFailure>>,
+    ) -> BTreeMap<(Arc<str>, u32), ServiceCounts> {
         let fleet = &self.fleet;
         let sizes = self.own.live.service_sizes.get(fleet, || sizes(fleet));
         let all = sizes.iter().map(|(key, &hosts)| {
@@ -80,7 +120,7 @@ impl Overview<'_> {
                 && let Some(group) = group_of(fleet, service)
                 && let Some(counts) = all.get_mut(&(service.name.clone(), group))
             {
-                counts.add_not_up(verdict, 1);
+                counts.add_not_up(verdict, failure(verdict, service).as_deref(), 1);
             }
         }
         all

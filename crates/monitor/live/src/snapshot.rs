@@ -19,6 +19,7 @@ use probe_common::{
 use crate::{
     actions::ActionBoard,
     causes::Causes,
+    check_failures::CheckFailures,
     disputes::Disputes,
     events::Events,
     extension::Extensions,
@@ -64,6 +65,8 @@ pub struct Live {
     pub events: Events,
     /// The whole fleet, if it is sharded across a cluster. It is set when the monitor joins, before the first fleet.
     pub shared: OnceLock<SharedFleet>,
+    /// Why checks have not passed. The publisher and other monitors write them.
+    pub check_failures: CheckFailures,
     /// What features add.
     pub extensions: Extensions,
     /// The identities of the hosts that have services, sorted.
@@ -166,6 +169,7 @@ impl Live {
             events: Events::default(),
             shared: OnceLock::new(),
             extensions: Extensions::default(),
+            check_failures: CheckFailures::default(),
             senders: FleetCache::default(),
             service_sizes: FleetCache::default(),
             whole_counter: StateCounter::default(),

@@ -29,7 +29,9 @@ use std::{
 };
 
 use anyhow::Context;
-use heartprobe_cluster::{Membership, faults::Faults, leader::Candidacy, topic::Topic};
+use heartprobe_cluster::{
+    Membership, agent_notes::AgentNoteTopic, faults::Faults, leader::Candidacy, topic::Topic,
+};
 use heartprobe_engine::{BeatSockets, ConnectionEngine, Engines, SocketEngine};
 use heartprobe_feature::{MonitorHandle, worker::Worker};
 use heartprobe_fleet::{Fleet, FleetChange, Stage};
@@ -211,6 +213,7 @@ impl Monitor {
             }
         };
         topics.push(self.live.extensions.board::<Faults>());
+        topics.push(Arc::new(AgentNoteTopic(self.live.clone())));
         let mut cluster = ClusterVerdicts::new(
             membership.clone(),
             &self.metrics,

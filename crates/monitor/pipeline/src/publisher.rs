@@ -7,6 +7,7 @@ mod flapping;
 mod fleet;
 mod last_run;
 mod maintenance;
+mod notes;
 mod number;
 mod restored;
 mod shared;
@@ -46,7 +47,7 @@ use tokio::sync::oneshot;
 
 use self::{
     deferred::DeferredDeaths, last_run::LastRun, maintenance::MaintenanceEvents,
-    number::TargetOrService, shared::SharedVerdicts,
+    notes::ServiceNotes, number::TargetOrService, shared::SharedVerdicts,
 };
 use super::{cluster_verdicts::ClusterVerdicts, suspects::Suspects};
 
@@ -91,6 +92,7 @@ pub struct Publisher {
     last_run: LastRun,
     suspects: Suspects,
     deferred: DeferredDeaths,
+    notes: ServiceNotes,
     damping: FlapDamping<TargetOrService>,
     /// The targets and services that began to flap in the last batch of reports.
     new_flapping: Vec<TargetOrService>,
@@ -114,6 +116,7 @@ impl Publisher {
             last_run: LastRun::default(),
             suspects: Suspects::default(),
             deferred: DeferredDeaths::default(),
+            notes: ServiceNotes::default(),
             damping: FlapDamping::default(),
             new_flapping: Vec::new(),
             settled: Moment(0),
@@ -167,6 +170,7 @@ impl Publisher {
                 self.settle_shared(now);
                 self.end_restored(now);
                 self.judge_deferred(now);
+                self.notes.review_all(&self.live, now);
             }
         }
     }
@@ -197,6 +201,9 @@ impl Publisher {
                 } => {
                     let number =
                         service.map_or(TargetOrService::Target(target), TargetOrService::Service);
+                    if let Some(service) = service {
+                        self.notes.review(&self.live, service, at);
+                    }
                     if self.cluster.is_some() {
                         self.set_opinion(number, state, cause);
                         self.update_from_cluster(number, at);
@@ -241,6 +248,11 @@ impl Publisher {
                         );
                     }
                 }
+                Report::Note {
+                    service,
+                    message,
+                    at,
+                } => self.receive_note(service, &message, at),
                 Report::Beat { to, beat } => {
                     if let Some(cluster) = &self.cluster {
                         cluster.tell_beat(to, beat);
@@ -352,7 +364,7 @@ impl Publisher {
         if reading.verdict.state() != State::Dead {
             return;
         }
-        let cause = Cause::Traced(Arc::new((reading.cause(), end)));
+        let cause = Cause::Traced(Arc::new((reading.cause().without_checks(), end)));
         self.live.published.causes.set(reading.index, &cause);
         self.offset = clock::offset();
         let number = TargetOrService::Target(reading.index);
@@ -398,7 +410,7 @@ impl Publisher {
             labels: [fleet.group_of(target).labels.clone(), own_labels],
             from,
             to,
-            cause,
+            cause: self.explain(fleet, number, to, cause),
             is_flapping: false,
             is_restated: false,
         })

@@ -10,6 +10,7 @@ mod hosts;
 mod identities;
 mod judge;
 mod kernel;
+mod notes;
 mod rare;
 mod session;
 mod sources;

@@ -36,8 +36,10 @@ use heartprobe_rows::{
     outages::Interface,
 };
 use heartprobe_time::{Moment, nanos};
+use heartprobe_verdicts::agent_note::AgentNote;
 use heartprobe_verdicts::heard_beat::HeardBeat;
 use probe_common::{
+    beat::BeatFate,
     index::{InterfaceIndex, RowIndex, ServiceIndex, TargetIndex},
     ports::Ports,
 };
@@ -197,6 +199,13 @@ impl Prober {
             &observed.table,
             &self.context.classes,
             &mut |beat, arrival| {
+                if AgentNote::is_in(beat.message()) {
+                    let (note, sessions) = (beat.message(), &observed.sessions);
+                    let report = self.heartbeats.receive_note(note, arrival, rows, sessions);
+                    self.reports.extend(report);
+                    // Like a query, a note is valid and records no heartbeat.
+                    return (BeatFate::Duplicate, None);
+                }
                 if let Some(receiver) = observed.beat_receiver.get()
                     && let Some(answer) = receiver.receive_beat(beat, arrival)
                 {

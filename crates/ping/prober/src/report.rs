@@ -5,7 +5,10 @@ use std::sync::Arc;
 use heartprobe_fleet::Fleet;
 use heartprobe_time::Moment;
 use heartprobe_verdicts::{cause::Cause, heard_beat::HeardBeat, verdict::State};
-use probe_common::index::{ServiceIndex, TargetIndex};
+use probe_common::{
+    index::{ServiceIndex, TargetIndex},
+    wire::Message,
+};
 
 /// Reports of the prober, in order.
 #[derive(Clone, Debug)]
@@ -33,6 +36,15 @@ pub enum Report {
         /// How it is known.
         cause: Cause,
         /// Since when.
+        at: Moment,
+    },
+    /// An agent has sent a [note](heartprobe_verdicts::agent_note) about a service.
+    Note {
+        /// The service.
+        service: ServiceIndex,
+        /// The note.
+        message: Message,
+        /// When it arrived.
         at: Moment,
     },
     /// Another monitor of the cluster has to know this beat.

@@ -1,17 +1,15 @@
 //! The output of a failed run. Only the last one is kept, so that a record stays small.
 
-use std::{iter::Peekable, str::Chars, time::Duration};
+use std::time::Duration;
 
 use heartprobe_agent::beats::job::OUTPUT_LENGTH;
-use heartprobe_values::is_invisible;
+use heartprobe_verdicts::output;
 use serde::{Deserialize, Serialize};
 
 use super::{JobRecord, Run};
 
 /// How long the incident of a failed run waits for the announced output, so that its first message has it.
 const OUTPUT_WAIT: Duration = Duration::from_secs(10);
-
-const ESCAPE: char = '\x1b';
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct RunOutput {
@@ -82,36 +80,15 @@ fn plain_text(bytes: &[u8]) -> String {
         .iter()
         .take(3)
         .take_while(|&&byte| byte & 0xc0 == 0x80);
-    let decoded = String::from_utf8_lossy(&bytes[cut.count()..]);
-    let (mut chars, mut text) = (decoded.chars().peekable(), String::new());
-    while let Some(next) = chars.next() {
-        match next {
-            ESCAPE => skip_sequence(&mut chars),
-            '\r' if chars.peek() == Some(&'\n') => {}
-            '\n' | '\r' => text.push('\n'),
-            '\t' => text.push(' '),
-            _ if is_invisible(next) => {}
-            _ => text.push(next),
-        }
-    }
+    let text = output::plain_text(&bytes[cut.count()..]);
     // Replacement characters are longer than the bytes that they replace.
     let start = text.ceil_char_boundary(text.len().saturating_sub(OUTPUT_LENGTH));
     text[start..].trim_end().trim_start_matches('\n').to_owned()
 }
 
-/// Skips the rest of a terminal's escape sequence, such as a colour. An unfinished one ends with its line.
-fn skip_sequence(chars: &mut Peekable<Chars<'_>>) {
-    let is_inner: fn(&char) -> bool = match chars.next_if(|next| "[]".contains(*next)) {
-        Some('[') => |next| (' '..='?').contains(next),
-        Some(_) => |next| !next.is_control(),
-        None => |next| (' '..='/').contains(next),
-    };
-    while chars.next_if(is_inner).is_some() {}
-    chars.next_if(char::is_ascii_graphic);
-}
-
 #[cfg(test)]
 mod tests {
+    use heartprobe_values::is_invisible;
     use proptest::prelude::*;
 
     use super::*;

@@ -9,7 +9,7 @@ use std::{
 
 use heartprobe_fleet::Fleet;
 use heartprobe_time::Moment;
-use heartprobe_verdicts::cause::Cause;
+use heartprobe_verdicts::{cause::Cause, check_failure::FailedCheck};
 use jiff::tz::TimeZone;
 use probe_common::index::TargetIndex;
 
@@ -32,6 +32,8 @@ pub struct Hosts {
     /// What is wrong with a host, and since when. By name, which is a number.
     faults: BTreeMap<u32, (IncidentKind, u64)>,
     pub maintenance: BTreeSet<u32>,
+    /// Why the checks of a host with a fault fail.
+    pub checks: BTreeMap<u32, FailedCheck>,
     /// By how much the numbers of targets differ from their names: a reload may renumber them.
     shift: u32,
     /// How often monitors have asked for the maintenance of a group or a removed host.
@@ -134,6 +136,12 @@ impl FleetView for View<'_> {
         Some(Cause::Missed(3))
     }
 
+    fn failed_checks(&self, host: TargetIndex) -> Option<Vec<FailedCheck>> {
+        let host = self.hosts.name(host);
+        let checks = self.hosts.checks.get(&host).cloned();
+        (self.hosts.faults.contains_key(&host)).then(|| Vec::from_iter(checks))
+    }
+
     fn measure(&self, _: IncidentKind, _: &[TargetIndex]) -> Option<crate::Measurement> {
         None
     }
@@ -209,6 +217,7 @@ impl World {
                 time: 0,
                 faults: BTreeMap::new(),
                 maintenance: BTreeSet::new(),
+                checks: BTreeMap::new(),
                 shift: 0,
                 window_lookups: Cell::new(0),
             },

@@ -7,6 +7,7 @@
 //!
 //! [`findings`] and [`paths`] are not about hosts, and pass only through this stage.
 
+pub mod checks;
 pub mod dating;
 pub mod figures;
 pub mod findings;

@@ -17,7 +17,7 @@ use super::{
     },
     inventory::Inventory,
     life_cycle::{
-        dating, figures,
+        checks, dating, figures,
         findings::{self, Findings},
         group_alerts,
         ledger::Ledger,
@@ -119,6 +119,7 @@ impl Stages {
 
         // 5. Life cycle.
         dating::update(step, &mut self.ledger);
+        checks::update(step, &mut self.ledger);
         self.findings.step(step, &mut self.ledger);
         self.paths.step(step, &mut self.ledger, &self.clocks);
         self.ledger.publish(step)

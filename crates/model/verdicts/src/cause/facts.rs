@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Cause;
-use crate::connection::Failure;
+use crate::{check_failure::FailedCheck, connection::Failure};
 
 /// The kind of a [`Cause`]. The history stores the position, so add a kind just before `Other`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -85,6 +85,9 @@ pub struct CauseFacts {
     /// Whether heartbeats of the host arrive with an invalid signature.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub wrong_key: bool,
+    /// Why the checks of its services have not passed, as far as their agent has said.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub checks: Vec<FailedCheck>,
 }
 
 impl CauseFacts {
@@ -181,6 +184,10 @@ impl Cause {
                 ..cause.facts()
             },
             Self::Traced(traced) => traced.0.facts(),
+            Self::Checked(checked) => CauseFacts {
+                checks: checked.1.clone(),
+                ..checked.0.facts()
+            },
         }
     }
 }

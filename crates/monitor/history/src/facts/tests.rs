@@ -14,11 +14,15 @@ use crate::{
 };
 
 fn event(cause: &Cause) -> PastEvent {
+    event_to(State::Unknown, cause)
+}
+
+fn event_to(state: State, cause: &Cause) -> PastEvent {
     let subject = Subject::Target(TargetId {
         group: "a".into(),
         target: "10.0.0.1".into(),
     });
-    let change = [Some(State::Up), Some(State::Unknown)];
+    let change = [Some(State::Up), Some(state)];
     PastEvent::new(
         1_767_225_600_000_000,
         1_767_225_600_000,
@@ -54,7 +58,16 @@ pub fn events() -> Vec<PastEvent> {
         Cause::MaintenanceEnds("db reported failure".into()),
     ];
     let causes = plain.chain(several).chain(others);
-    causes.map(|cause| event(&cause)).collect()
+    let checks = vec![FailedCheck {
+        service: "db".into(),
+        failure: CheckFailure::new(CheckFailureKind::ExitCode, 2, b"pg_isready", b"FATAL: db"),
+    }];
+    let checked = [
+        (State::Zombie, Cause::ServiceSilent("db".into())),
+        (State::Critical, Cause::RestartAnnounced),
+    ];
+    let checked = checked.map(|(state, cause)| event_to(state, &cause.with_checks(checks.clone())));
+    causes.map(|cause| event(&cause)).chain(checked).collect()
 }
 
 /// Returns the event as a release without facts has recorded it.

@@ -9,6 +9,7 @@ use heartprobe_incident_types::{
     Evidence, Incident, IncidentFacts, IncidentKind, MeshScope, Pattern, Reference, Rule, Severity,
     Timing, WrittenTime, legacy,
 };
+use heartprobe_verdicts::check_failure::FailedCheck;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::actions::tried::TriedActions;
@@ -59,6 +60,9 @@ pub struct IncidentReport {
     /// What `cause` and `tally` say, as fields.
     #[serde(default = "IncidentFacts::missing")]
     pub facts: IncidentFacts,
+    /// The most common reason why the checks of its services fail or last failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub check: Option<FailedCheck>,
     /// How bad it is or last was, such as `loses 30 % of pings`, for kinds that have a measure.
     #[serde(default)]
     pub measurement: Option<String>,
@@ -189,6 +193,7 @@ impl From<&Incident> for IncidentReport {
             cause: headline.lasting_cause().to_owned(),
             tally: headline.tally.clone(),
             facts: headline.facts.clone(),
+            check: incident.check.clone(),
             measurement: incident
                 .measurement
                 .map(|measured| measured.text(incident.is_of_requests)),

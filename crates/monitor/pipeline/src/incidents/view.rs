@@ -21,7 +21,7 @@ use heartprobe_live::{
     snapshot::Live,
     verdicts::Verdict,
 };
-use heartprobe_verdicts::{cause::Cause, verdict::State};
+use heartprobe_verdicts::{cause::Cause, check_failure::FailedCheck, verdict::State};
 use probe_common::index::{ClassIndex, TargetIndex};
 
 use super::{
@@ -419,7 +419,12 @@ impl FleetView for LiveView<'_> {
     }
 
     fn cause(&self, host: TargetIndex) -> Option<Cause> {
-        Some(self.overview.target(host)?.cause)
+        Some(self.overview.target(host)?.cause.without_checks())
+    }
+
+    fn failed_checks(&self, host: TargetIndex) -> Option<Vec<FailedCheck>> {
+        let cause = self.overview.target(host)?.cause;
+        cause.dead_service().map(|_| cause.checks().to_vec())
     }
 }
 

@@ -28,6 +28,7 @@ impl Publisher {
             self.suspects.restore(&self.live);
         }
         for &number in &changed {
+            self.notes.forget(&self.live, number);
             self.note_change(&old, number);
             self.note_change(fleet, number);
             // A free number is pending, unless its new target has brought a verdict of the last run.

@@ -12,6 +12,7 @@ use tokio::sync::broadcast::{Receiver, error::TryRecvError};
 use super::*;
 
 mod cluster;
+mod notes;
 mod restored;
 
 const HOSTS: u32 = 100_000;

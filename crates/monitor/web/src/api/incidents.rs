@@ -354,7 +354,7 @@ async fn get_incident(
     let shown = members.iter().filter_map(|member| {
         let known = overview.target(overview.fleet.find(&member.id)?)?;
         let probe = overview.fleet.class_of(known.target).probe;
-        (!known.verdict.state().is_up()).then_some((probe, known.cause))
+        (!known.verdict.state().is_up()).then(|| (probe, known.cause.without_checks()))
     });
     let is_lasting = incident.recovered.is_none() && incident.headline.ended.is_none();
     Ok(answer(&IncidentDetail {

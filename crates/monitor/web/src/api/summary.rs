@@ -1,5 +1,7 @@
 //! The fleet in numbers by group.
 
+mod checks;
+
 use std::{collections::BTreeMap, sync::Arc};
 
 use axum::{
@@ -20,6 +22,7 @@ use heartprobe_verdicts::verdict::State;
 use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
 
+pub use self::checks::FailingHosts;
 use super::{
     actions::DrainedHosts,
     answer,
@@ -58,6 +61,9 @@ pub struct FleetSummary {
     /// A sentence for each service that a group declares, but that is watched in another group.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unwatched_services: Vec<String>,
+    /// The most common reasons why checks of services fail.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failed_checks: Vec<FailingHosts>,
     /// What times the replies, such as `timed by eBPF (TC) on eth0`.
     pub timing: Option<String>,
     /// All groups, in the order of the configuration.
@@ -287,6 +293,7 @@ async fn get_summary(
         failed_lists: failed_lists.collect(),
         unwatched_services: unwatched.map(ToString::to_string).collect(),
         timing: timing(exporter),
+        failed_checks: FailingHosts::find(&overview, wanted.as_deref()),
         groups: groups.map(|(_, group)| group).collect(),
     }))
 }

@@ -43,7 +43,7 @@ impl Heartbeats {
             Some(Attribution::Nobody(fate)) => {
                 return (fate, self.answer(beat, fate, None));
             }
-            None => self.find(beat, source, arrival.at, rows, sessions),
+            None => self.find(beat.message(), source, arrival.at, rows, sessions),
         };
         if let Some(number) = number {
             // Side by side, these cache misses take the time of one.
@@ -213,29 +213,28 @@ impl Heartbeats {
     /// Finds the service of a beat by its identity, or else by its source address. The address
     /// counts only if the sender's name is no other target's, and the service has no other sender.
     /// If several hosts have the same address, the choice is the same after every reload.
-    fn find(
+    pub(super) fn find(
         &self,
-        beat: &Beat,
+        beat: &Message,
         source: IpAddr,
         now: Moment,
         rows: &[Row],
         sessions: &Sessions,
     ) -> Option<ServiceIndex> {
-        if let Some(number) = self.names.get(beat.identity()) {
+        let identity @ [host, service] = [beat.received, beat.sent];
+        if let Some(number) = self.names.get(identity) {
             return Some(number);
         }
         // An alias holds until something changes, which also ends its acks from eBPF.
-        if let Some(number) = self.aliases.get(beat.identity())
+        if let Some(number) = self.aliases.get(identity)
             && self.certain_source(number, sessions.row(rows, number), sessions) == Some(source)
         {
             return Some(number);
         }
-        let [host, service] = beat.identity();
         let target = self.target_of(host);
         let rank = |number: ServiceIndex| {
             let row = sessions.row(rows, number);
-            let is_known =
-                row.identity() == beat.identity() || row.session() == beat.message().epoch;
+            let is_known = row.identity() == identity || row.session() == beat.epoch;
             let known = self.get(number)?;
             let is_named = sessions.is_named(number);
             let hosts = [known.name[0] as u32, host as u32];
@@ -244,7 +243,7 @@ impl Heartbeats {
             }
             // A renamed host must take over before the session of its old name ends as a death.
             // `critical` may be too short for that, so the same boot waits only for one late beat.
-            let is_same_boot = row.boot() != 0 && row.boot() == beat.message().boot;
+            let is_same_boot = row.boot() != 0 && row.boot() == beat.boot;
             let is_overdue = is_same_boot && known.is_late(row.newest_beat(), now)
                 || is_named && sessions.state(number) == State::Critical;
             let is_free = is_known || is_overdue || row.session() == 0;

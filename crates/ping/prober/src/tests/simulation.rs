@@ -221,7 +221,7 @@ impl<'a> World<'a> {
         for report in self.prober.take_reports() {
             match report {
                 Report::Fleet(fleet) => self.oracle.follow(fleet),
-                Report::Alive { .. } | Report::Beat { .. } => {}
+                Report::Alive { .. } | Report::Beat { .. } | Report::Note { .. } => {}
                 Report::Opinion {
                     target,
                     service,

@@ -123,6 +123,10 @@ pub struct OpenIncident {
     pub recovered: Option<Clock>,
     /// Since when some sites of a warning have had critical loss, and the others not.
     pub uneven_since: Option<Clock>,
+    /// When the reasons of its failed checks are read next.
+    pub checks_due: Clock,
+    /// Since when its dead services have had no reason.
+    pub unexplained_since: Option<Clock>,
     /// The number of affected members in its page; 0 until it is published.
     pub paged: u32,
     /// How many hosts a member stands for. Only a path, certificate or group stands for several.
@@ -158,6 +162,8 @@ impl OpenIncident {
             next_review: None,
             recovered: None,
             uneven_since: None,
+            checks_due: START,
+            unexplained_since: None,
             // Release 0.2.0 did not record it, and its past growth must not page now.
             paged: Some(headline.count)
                 .filter(|&count| count > 0)

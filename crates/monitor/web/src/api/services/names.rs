@@ -8,7 +8,7 @@ use axum::{
 };
 use heartprobe_http::problem::Problem;
 use heartprobe_live::service_counts::ServiceCounts;
-use heartprobe_verdicts::{cause::CauseFacts, verdict::State};
+use heartprobe_verdicts::{cause::CauseFacts, check_failure::FailedCheck, verdict::State};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -78,11 +78,16 @@ pub(super) struct NameFilter {
 
 impl ServiceSummary {
     fn new(name: &Arc<str>, counts: &ServiceCounts) -> Self {
-        let reasons = counts.not_up.iter().map(|&(verdict, hosts)| {
-            let cause = verdict.cause(|_| name.clone());
+        let reasons = counts.not_up.iter().map(|alike| {
+            let check = alike.failure.clone().map(|failure| FailedCheck {
+                service: (**name).into(),
+                failure,
+            });
+            let cause = alike.verdict.cause(|_| name.clone());
+            let cause = cause.with_checks(Vec::from_iter(check));
             ServiceReason {
-                hosts,
-                state: verdict.state().name().to_owned(),
+                hosts: alike.hosts,
+                state: alike.verdict.state().name().to_owned(),
                 cause: cause.to_string(),
                 facts: cause.facts(),
             }
@@ -115,7 +120,7 @@ pub(super) async fn list_names(
 
     let mut total = ServiceCounts::default();
     let mut by_name = BTreeMap::<_, ServiceCounts>::new();
-    for ((name, of_group), counts) in overview.services_by_name() {
+    for ((name, of_group), counts) in overview.services_by_name_and_failure() {
         if group.is_none_or(|group| group == of_group)
             && wanted.is_none_or(|wanted| *name == *wanted)
             && text.as_ref().is_none_or(|text| text.is_in(&name))

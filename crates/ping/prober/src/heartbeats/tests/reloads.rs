@@ -111,7 +111,7 @@ impl ReloadWorld {
         let reports = self.prober.take_reports().into_iter();
         let opinions = reports.filter_map(|report| match report {
             Report::Opinion { state, .. } => Some(state),
-            Report::Fleet(_) | Report::Alive { .. } | Report::Beat { .. } => None,
+            _ => None,
         });
         opinions.collect()
     }

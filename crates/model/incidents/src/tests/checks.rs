@@ -1,0 +1,62 @@
+//! The reasons of failed checks in incidents.
+
+use std::sync::Arc;
+
+use heartprobe_fleet::Service;
+use heartprobe_verdicts::{
+    check_failure::{CheckFailure, CheckFailureKind, FailedCheck},
+    session::SessionPolicy,
+};
+use probe_common::index::TargetIndex;
+
+use super::{
+    fleet::{fleet, rack},
+    world::World,
+};
+use crate::IncidentKind;
+
+/// Sets the status with which the checks of a rack fail: `most` on two thirds of its hosts.
+fn fail(world: &mut World, most: u32, body: &str) {
+    for host in rack(1) {
+        let status = if host % 3 == 0 { 404 } else { most };
+        let failure = CheckFailure::new(CheckFailureKind::HttpStatus, status, b"", body.as_bytes());
+        let service = "app".into();
+        (world.hosts.checks).insert(host, FailedCheck { service, failure });
+    }
+}
+
+#[test]
+fn incident_follows_the_most_common_reason_without_a_new_page() {
+    let mut fleet = fleet(1_000, false);
+    let policy = SessionPolicy {
+        timeout: 0,
+        interval: 0,
+        critical_after: 2,
+    };
+    let app = Service::new(TargetIndex(0), "app".into(), [1, 2], policy);
+    Arc::make_mut(&mut fleet).services = vec![Some(app)];
+    let world = &mut World::new(fleet, 1);
+    let reason = |world: &mut World| {
+        world.run(10);
+        let open = world.monitors[0].tracker.open();
+        assert_eq!(open[0].headline, world.pages[0].headline);
+        let (_, reason) = open[0].summary.split_once("most common reason: app: ")?;
+        Some(reason.to_owned())
+    };
+    fail(world, 503, "12:00 full");
+    world.harm(rack(1), IncidentKind::Zombie);
+    world.run(300);
+    assert!(world.pages[0].summary.ends_with("HTTP 503 (12:00 full)"));
+    fail(world, 503, "12:01 full");
+    assert_eq!(reason(world).unwrap(), "HTTP 503 (12:00 full)");
+    world.hosts.checks.clear();
+    assert_eq!(reason(world), None, "the agents have died");
+    fail(world, 500, "");
+    assert_eq!(reason(world).unwrap(), "HTTP 500");
+
+    world.hosts.checks.clear();
+    world.heal(rack(1));
+    world.run(900);
+    assert_eq!(world.pages.len(), 1);
+    assert!(world.monitors[0].ended[0].summary.contains("HTTP 500"));
+}

@@ -1,0 +1,79 @@
+//! Keeps the most common reason of an incident's failed checks up to date. The reason is only in
+//! the sentence, so it changes no label and decides nothing.
+
+use std::{cmp::Reverse, time::Duration};
+
+use heartprobe_verdicts::check_failure::FailedCheck;
+
+use super::ledger::Ledger;
+use crate::{
+    IncidentKind, Pattern,
+    tracker::values::{Clock, OpenIncident, Step},
+};
+
+/// How often the reasons are read. No verdict reports a new one.
+const INTERVAL: Duration = Duration::from_secs(2);
+
+/// How many hosts stand for all.
+const SAMPLE: usize = 100;
+
+/// How long a reason stays while services are dead without one. At a recovery, the reason is
+/// withdrawn just before the verdict, and the incident must keep it.
+const GRACE: Duration = Duration::from_secs(4);
+
+pub fn update(step: &Step<'_>, ledger: &mut Ledger) {
+    let clock = ledger.clock;
+    if step.view.fleet().services.is_empty() {
+        return;
+    }
+    for open in &mut ledger.open {
+        let headline = open.headline();
+        let may_have_checks = match headline.kind {
+            IncidentKind::Down | IncidentKind::Zombie | IncidentKind::Service => true,
+            IncidentKind::Flapping => open.incident.crash_loop.is_some(),
+            _ => false,
+        };
+        if may_have_checks && headline.pattern == Pattern::Outage && open.checks_due <= clock {
+            open.checks_due = clock + INTERVAL;
+            read(step, open, clock);
+        }
+    }
+}
+
+fn read(step: &Step<'_>, open: &mut OpenIncident, clock: Clock) {
+    let sample = open.affected().step_by(open.members.len() / SAMPLE + 1);
+    let found: Vec<_> = (sample.filter_map(|host| step.view.failed_checks(host))).collect();
+    let has_dead = !found.is_empty();
+    let looping = open.incident.crash_loop.as_ref();
+    let service = (looping.map(|crashes| &*crashes.service)).or(open.headline().service.as_deref());
+    let mut checks = found.concat();
+    checks.retain(|check| service.is_none_or(|service| *check.service == *service));
+    let check = most_common(checks);
+    let is_unexplained = has_dead && check.is_none();
+    let since = open.unexplained_since.unwrap_or(clock);
+    open.unexplained_since = is_unexplained.then_some(since);
+    let is_news = match (&check, &open.incident.check) {
+        // Each new text is a new series in Prometheus, and a line may have a timestamp.
+        (Some(new), Some(old)) => {
+            !is_alike(new, old) || new.failure.output.is_empty() != old.failure.output.is_empty()
+        }
+        (None, Some(_)) => is_unexplained && clock >= since + GRACE,
+        (new, None) => new.is_some(),
+    };
+    if is_news {
+        open.edit().check = check;
+    }
+}
+
+fn is_alike(one: &FailedCheck, other: &FailedCheck) -> bool {
+    one.service == other.service && one.failure.reason() == other.failure.reason()
+}
+
+/// Returns the most common reason, with its most common output. The order of hosts does not matter,
+/// because the monitors of a cluster number them differently.
+fn most_common(mut checks: Vec<FailedCheck>) -> Option<FailedCheck> {
+    checks.sort_unstable();
+    let alike = (checks.chunk_by(is_alike)).min_by_key(|alike| Reverse(alike.len()))?;
+    let equal = alike.chunk_by(FailedCheck::eq);
+    Some(equal.max_by_key(|equal| equal.len())?[0].clone())
+}
