@@ -38,6 +38,9 @@ monitors:
 # Report a failed check to the monitors at once, in place of waiting for the session timeout. Also possible for single services.
 #report: at-once
 
+# Send the first line of a failed check's output to the monitors, unencrypted. Also possible for single services.
+#output: on
+
 # The services of this host. The agent sends heartbeats for those that work, and its own as the service named agent.
 services:
   - name: nginx

@@ -15,5 +15,6 @@ mod jobs;
 mod key_rotation;
 mod mesh;
 mod old_systemd;
+mod reasons;
 mod restarts;
 mod services;

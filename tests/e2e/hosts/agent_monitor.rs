@@ -232,7 +232,7 @@ fn failed_job_is_dead_at_once() {
     work.process.signal(Signal::KILL);
     work.process.exit(RUN);
     until("work", State::Dead);
-    daemon.until_logged("work reported failure");
+    daemon.until_logged("work: process is not running");
     agent.until_logged("work does not work, reporting its failure");
     let _again = Work::start(&net, files.path());
     until("work", State::Up);

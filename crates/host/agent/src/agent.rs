@@ -6,6 +6,7 @@ mod acks;
 mod inquiry;
 mod metrics;
 mod monitor;
+mod notes;
 mod reflect;
 pub mod restart;
 mod schedule;
@@ -180,12 +181,11 @@ impl Agent {
                 }
                 _ = self.beat.tick(), if self.begins.is_none() => self.beat_all(),
                 () = sleep_until(self.repeat), if self.monitors.iter().any(MonitorLink::has_unanswered) => self.repeat_beats(),
-                Some(report) = self.reports.recv() => self.record_check(report),
+                Some(report) = self.reports.recv() => self.record_check(&report),
                 () = sleep_until(held.unwrap_or(self.started)), if held.is_some() => self.report_failures(),
-                Some(ended) = self.restarts.next_end() => {
-                    for service in self.services.iter_mut().filter(|service| ended.covers(service)) {
-                        service.end_restart(Instant::now());
-                    }
+                Some(news) = self.restarts.next() => {
+                    news.apply(&mut self.services, Instant::now());
+                    self.beat(|_| false);
                 }
                 (message, from) = self.socket.receive() => self.receive_answer(&message, from),
                 question = next_question(self.liveness_socket.as_mut()) => self.answer(question),
@@ -212,9 +212,8 @@ impl Agent {
             service.log_if_overdue(now, &self.metrics);
         }
         // A monitor with a new address gets a beat at once. All others get it too, or they would count the skipped number as lost.
-        if self.monitors.iter().any(MonitorLink::has_new_address) {
-            self.beat(|_| true);
-        }
+        let has_moved = self.monitors.iter().any(MonitorLink::has_new_address);
+        self.beat(|_| has_moved);
         Ok(())
     }
 
@@ -256,7 +255,7 @@ impl Agent {
         }
     }
 
-    /// Sends each monitor the next beat of these services.
+    /// Sends each monitor the next beat of these services, and all notes that are due.
     fn beat(&mut self, which: impl Fn(usize) -> bool) {
         let host_health = self.host_health;
         self.send(|index, service, now| {
@@ -264,7 +263,7 @@ impl Agent {
         });
     }
 
-    /// Sends each monitor the beats that `next` makes of the services.
+    /// Sends each monitor the beats that `next` makes of the services, after their notes.
     fn send(&mut self, next: impl Fn(usize, &mut ServiceWatch, Instant) -> Option<Message>) {
         if self.begins.is_some() {
             // Beats would use up sequence numbers, which a monitor that is resolved a moment later would count as lost.
@@ -272,7 +271,13 @@ impl Agent {
         }
         let now = Instant::now();
         for (index, service) in self.services.iter_mut().enumerate() {
-            let Some(beat) = next(index, service, now) else {
+            let beat = next(index, service, now);
+            for note in service.due_notes(now, self.host_health) {
+                for monitor in &self.monitors {
+                    monitor.send_note(&self.socket, &note);
+                }
+            }
+            let Some(beat) = beat else {
                 continue;
             };
             self.repeat = now + repeat_after(self.beat.period());
@@ -286,13 +291,13 @@ impl Agent {
     }
 
     /// Takes the result of a check. A service that works again, or that reports its failure, sends a beat at once.
-    fn record_check(&mut self, report: CheckReport) {
+    fn record_check(&mut self, report: &CheckReport) {
         let Some(service) = self.services.get_mut(report.service) else {
             return;
         };
         let now = Instant::now();
         let memory = status::available_memory(self.host_health.health);
-        let is_beat_due = service.record_check(report.outcome, memory, now, &self.metrics);
+        let is_beat_due = service.record_check(&report.result, memory, now, &self.metrics);
         if !report.is_repeat
             && !self.restarts.cover(service)
             && let Some(restart) = service.due_restart(memory, now)
@@ -300,9 +305,7 @@ impl Agent {
             let counters = self.metrics.restarts(&service.name);
             self.restarts.start(&service.name, restart, counters);
         }
-        if is_beat_due {
-            self.beat(|index| index == report.service);
-        }
+        self.beat(|index| is_beat_due && index == report.service);
     }
 
     /// Reports the failures that were held back until now.

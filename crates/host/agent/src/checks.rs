@@ -10,6 +10,7 @@ mod disk;
 mod failure;
 mod file;
 mod http;
+mod output;
 mod pid_file;
 mod process;
 mod systemd;
@@ -20,7 +21,6 @@ use std::{fmt, time::Duration};
 use heartprobe_http::redacted;
 use heartprobe_values::duration::show as show_duration;
 
-use self::deadline::Deadline;
 pub use self::{
     command::CommandCheck,
     failure::{Failure, Fault},
@@ -31,6 +31,7 @@ pub use self::{
     systemd::{SystemdCheck, is_starting, unit_property},
     tcp::TcpCheck,
 };
+use self::{deadline::Deadline, output::CheckOutput};
 
 /// A check of a service.
 #[derive(Debug)]
@@ -51,19 +52,48 @@ pub enum Check {
     File(FileCheck),
 }
 
+/// What one run of a check has found.
+#[derive(Clone, Debug)]
+pub struct CheckResult {
+    /// Whether it has passed.
+    pub outcome: Result<(), Failure>,
+    /// The first line of the command's output or of the response's body; empty if there is none.
+    pub line: String,
+}
+
+impl CheckResult {
+    /// Returns the line as the end of a sentence about the failure.
+    pub fn quoted_line(&self) -> String {
+        match &*self.line {
+            "" => String::new(),
+            line => format!("; output: {line}"),
+        }
+    }
+}
+
 impl Check {
-    /// Runs it once, for at most `limit`.
-    pub async fn run(&self, limit: Duration) -> Result<(), Failure> {
-        let deadline = Deadline::after(limit);
+    /// Returns the program that it runs; empty if it is no command.
+    pub fn program(&self) -> &str {
         match self {
+            Self::Command(check) => check.program(),
+            _ => "",
+        }
+    }
+
+    /// Runs it once, for at most `limit`.
+    pub async fn examine(&self, limit: Duration) -> CheckResult {
+        let (deadline, output) = (Deadline::after(limit), &mut CheckOutput::default());
+        let outcome = match self {
             Self::Systemd(check) => deadline.for_checker("systemd", check.run()).await,
             Self::PidFile(check) => deadline.for_checker("the file system", check.run()).await,
             Self::Process(check) => check.run(),
             Self::Tcp(check) => check.run(deadline).await,
-            Self::Http(check) => check.run(deadline).await,
-            Self::Command(check) => deadline.for_service(check.run()).await,
+            Self::Http(check) => check.run(deadline, output).await,
+            Self::Command(check) => deadline.for_service(check.run(output)).await,
             Self::File(check) => deadline.for_checker("the file system", check.run()).await,
-        }
+        };
+        let line = output.line();
+        CheckResult { outcome, line }
     }
 }
 

@@ -69,16 +69,18 @@ pub struct ServiceConfig {
     pub timeout: Duration,
     /// Whether a failed check is reported to monitors at once. If not, the service only stops its beats.
     pub reports_at_once: bool,
+    /// Whether monitors get the first line of a failed check's output.
+    pub sends_output: bool,
     /// How to restart it when it fails, if the agent is to do that.
     pub on_failure: Option<RestartConfig>,
 }
 
 keys!(
     TopKeys: keys, host, reflect, socket, monitors, ack, beat_interval, session_timeout,
-    restart_time, report, services
+    restart_time, report, output, services
 );
 keys!(ReflectKeys: listen, xdp, xdp_mode, stamp, mesh, peer_networks);
-keys!(ServiceKeys: name, check, interval, timeout, report, on_failure);
+keys!(ServiceKeys: name, check, interval, timeout, report, output, on_failure);
 
 const WEEK: Duration = Duration::from_hours(7 * 24);
 const SESSIONS: RangeInclusive<Duration> = Duration::from_millis(100)..=WEEK;
@@ -138,6 +140,7 @@ pub fn parse(source: &[u8], folder: &path::Path, problems: &mut Problems) -> Opt
         .at(start)
         .required("write a list of addresses and names");
     let reports_at_once = top.report.word(&REPORTS).unwrap_or(false);
+    let sends_output = top.output.switch().unwrap_or(false);
     let mut names = HashMap::new();
     Some(AgentConfig {
         keys: keys.unwrap_or_default(),
@@ -155,7 +158,7 @@ pub fn parse(source: &[u8], folder: &path::Path, problems: &mut Problems) -> Opt
             .unwrap_or(RESTART_TIME),
         services: top
             .services
-            .list(|item| read_service(item, reports_at_once, &mut names)),
+            .list(|item| read_service(item, reports_at_once, sends_output, &mut names)),
     })
 }
 
@@ -203,10 +206,12 @@ fn read_monitors(field: &Field<'_>) -> Vec<EndpointName> {
     monitors
 }
 
-/// `reports_at_once` is the default, and `names` holds the services that were read before.
+/// `reports_at_once` and `sends_output` are the defaults, and `names` holds the services that were
+/// read before.
 fn read_service(
     field: &Field<'_>,
     reports_at_once: bool,
+    sends_output: bool,
     names: &mut HashMap<String, Place>,
 ) -> Option<ServiceConfig> {
     let keys = ServiceKeys::read(field)?;
@@ -220,6 +225,7 @@ fn read_service(
             .unwrap_or(CHECK_INTERVAL),
         timeout: keys.timeout.duration(&TIMEOUTS).unwrap_or(TIMEOUT),
         reports_at_once: keys.report.word(&REPORTS).unwrap_or(reports_at_once),
+        sends_output: keys.output.switch().unwrap_or(sends_output),
         on_failure: restart::read(&keys.on_failure),
         name: name?,
         check: check?,

@@ -150,6 +150,13 @@ impl MonitorLink {
         }
     }
 
+    /// Sends it a note. A note may be lost, and the beats report why nothing can be sent.
+    pub fn send_note(&self, socket: &BeatSocket, note: &Message) {
+        if let Some(address) = self.address() {
+            let _ = socket.send(note, address);
+        }
+    }
+
     /// Notes a beat that is to be repeated until it is answered. A monitor that has stopped answering gets each beat once.
     pub fn expect_answer(&mut self, service: &str, beat: Message) {
         if self.acks && !self.silent {

@@ -1,7 +1,8 @@
 //! When a service is checked.
 //!
 //! A failed check stops the service's beats. If the next check would come after the end of its
-//! session, the failed one is repeated twice before that, so that a single failure is no outage.
+//! session, the failed one is repeated twice before that, so that a single failure does not
+//! end the session.
 
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use tokio::{
     time::{Instant, sleep_until},
 };
 
-use crate::{checks::Failure, config::ServiceConfig};
+use crate::{checks::CheckResult, config::ServiceConfig};
 
 /// How often a failed check is repeated.
 const REPEATS: u32 = 2;
@@ -20,7 +21,7 @@ const REPEATS: u32 = 2;
 pub struct CheckReport {
     /// The index of its service.
     pub service: usize,
-    pub outcome: Result<(), Failure>,
+    pub result: CheckResult,
     /// Whether it repeats a failed check ahead of the schedule.
     pub is_repeat: bool,
 }
@@ -82,11 +83,11 @@ pub async fn run(
     loop {
         let (due, is_repeat) = schedule.next(Instant::now());
         sleep_until(due).await;
-        let outcome = wanted.check.run(wanted.timeout).await;
-        schedule.record(outcome.is_ok(), *slack.borrow(), Instant::now());
+        let result = wanted.check.examine(wanted.timeout).await;
+        schedule.record(result.outcome.is_ok(), *slack.borrow(), Instant::now());
         let report = CheckReport {
             service,
-            outcome,
+            result,
             is_repeat,
         };
         if reports.send(report).await.is_err() {

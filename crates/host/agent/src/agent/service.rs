@@ -8,22 +8,29 @@ use std::{
 use heartprobe_os::clock;
 use heartprobe_time::BootTime;
 use heartprobe_values::duration::show as show_duration;
-use heartprobe_verdicts::beat_sequence::{BeatSequence, HostHealth};
+use heartprobe_verdicts::{
+    beat_sequence::{BeatSequence, HostHealth},
+    check_failure::CheckFailureKind,
+};
 use probe_common::wire::Message;
 use tokio::{sync::watch, time::Instant};
 
 use super::{
     metrics::Metrics,
+    notes::NoteSchedule,
     restart::{RestartConfig, RestartHistory, RestartObstacle, RestartStep},
 };
 use crate::{
-    checks::Failure,
+    checks::{CheckResult, Failure},
     config::ServiceConfig,
     liveness::{GUARD_LEAD, Liveness},
 };
 
 /// How many beats report a failure or a restart, in case some are lost. After that the service sends no beats.
 pub(super) const REPORTS: u8 = 3;
+
+/// How long the log is silent about a new reason of a failure that lasts.
+const LOG_PAUSE: Duration = Duration::from_mins(1);
 
 /// A service that sends beats while its check passes, or always if it has none.
 #[derive(Clone, Debug)]
@@ -34,6 +41,8 @@ pub struct ServiceWatch {
     pub sequence: BeatSequence,
     /// When a beat last reported a failure. Acks of the beats up to then prove no open session.
     pub reported_dead: BootTime,
+    /// What the monitors are still to be told about it.
+    pub notes: NoteSchedule,
     /// When `guard` was last let run a job. A job may also be older than this agent.
     guarded: Instant,
     /// How long its session outlasts a failure at least.
@@ -45,6 +54,10 @@ pub struct ServiceWatch {
 struct WatchedService {
     /// The check as text.
     check: String,
+    /// The program of the check, if it runs one.
+    program: String,
+    /// Whether monitors get the first line of its output.
+    sends_output: bool,
     /// How long a passed check counts.
     counts_for: Duration,
     /// When the check last passed; `None` after a fault of the service.
@@ -56,6 +69,8 @@ struct WatchedService {
     starts_until: Option<Instant>,
     /// The kind of result that the log shows; `None`: nothing was logged yet.
     logged: Option<Result<(), Discriminant<Failure>>>,
+    /// The kind and number of the failure that the log shows, and since when.
+    logged_reason: Option<((CheckFailureKind, u32), Instant)>,
     /// Whether its beats report a failure.
     reports_at_once: bool,
     /// How many beats still have to report the failure, and what they say; `None`: there is none.
@@ -81,6 +96,7 @@ impl ServiceWatch {
             name: name.to_owned(),
             sequence,
             reported_dead: BootTime::default(),
+            notes: NoteSchedule::default(),
             guarded: now,
             slack: watch::Sender::default(),
             watched: None,
@@ -111,6 +127,9 @@ impl ServiceWatch {
         let before = before.filter(|known| known.check == check);
         let restarts = before.as_ref().map(|before| before.restarts.clone());
         self.watched = Some(WatchedService {
+            program: wanted.check.program().to_owned(),
+            sends_output: wanted.sends_output,
+            logged_reason: before.as_ref().and_then(|before| before.logged_reason),
             counts_for: wanted.interval + wanted.timeout,
             passed: before.as_ref().and_then(|before| before.passed),
             failure: before.as_ref().and_then(|before| before.failure.clone()),
@@ -164,6 +183,7 @@ impl ServiceWatch {
         }
         let (left, report) = self.watched.as_mut()?.reports.as_mut()?;
         *left = left.checked_sub(1)?;
+        self.notes.renew(now);
         let beat = self.sequence.next(clock::monotonic(), health);
         Some(match report {
             FailureReport::Dead => {
@@ -182,6 +202,7 @@ impl ServiceWatch {
         now: Instant,
         health: HostHealth,
     ) -> Option<Message> {
+        self.notes.set_failure(None, now);
         let watched = self.watched.as_ref();
         let beat = watched
             .is_none_or(|watched| watched.has_passed_lately(now))
@@ -189,11 +210,19 @@ impl ServiceWatch {
         Some(beat?.with_restart(millis(silence)))
     }
 
+    /// Returns its notes that are due. Call this after making a beat, and send them before it: then
+    /// the beat does not withdraw them, and the monitors know the reason before the verdict.
+    pub fn due_notes(&mut self, now: Instant, health: HostHealth) -> Vec<Message> {
+        let notes = self.notes.take_due(now);
+        let beat = self.sequence.current(clock::monotonic(), health);
+        notes.iter().map(|note| note.encode(&beat)).collect()
+    }
+
     /// Records the result of a check. `memory` is the host's available memory in percent. Returns whether a beat is due at once,
     /// because the service has just recovered or failed.
     pub fn record_check(
         &mut self,
-        outcome: Result<(), Failure>,
+        result: &CheckResult,
         memory: Option<u8>,
         now: Instant,
         metrics: &Metrics,
@@ -202,8 +231,12 @@ impl ServiceWatch {
         let Some(watched) = &mut self.watched else {
             return false;
         };
-        watched.failure = outcome.clone().err();
-        match outcome {
+        watched.failure = result.outcome.clone().err();
+        let line = watched.sends_output.then_some(&*result.line);
+        let failure = watched.failure.as_ref();
+        let failure = failure.map(|failure| failure.for_monitors(&watched.program, line));
+        self.notes.set_failure(failure, now);
+        match result.outcome {
             Ok(()) => {
                 (watched.passed, watched.reports, watched.starts_until) = (Some(now), None, None);
                 watched.restarts.pass();
@@ -212,7 +245,7 @@ impl ServiceWatch {
             Err(Failure::Unclear(_)) => {}
         }
         let is_reported = watched.announce_restart(memory, now) || self.release_report(now);
-        self.log_outcome(outcome, now, metrics);
+        self.log_outcome(result, now, metrics);
         is_reported || !before && self.is_alive(now)
     }
 
@@ -243,6 +276,13 @@ impl ServiceWatch {
     pub fn end_restart(&mut self, now: Instant) {
         if let Some(watched) = &mut self.watched {
             watched.restarts.end(now);
+        }
+    }
+
+    /// Takes back its last restart, for which a start by systemd has stood in.
+    pub fn refund_restart(&mut self) {
+        if let Some(watched) = &mut self.watched {
+            watched.restarts.refund();
         }
     }
 
@@ -284,35 +324,47 @@ impl ServiceWatch {
     pub fn log_if_overdue(&mut self, now: Instant, metrics: &Metrics) {
         let was_alive = self.watched.as_ref().is_some_and(|w| w.passed.is_some());
         if was_alive && !self.is_alive(now) {
-            let why = "its check is overdue".to_owned();
-            self.log_outcome(Err(Failure::Unclear(why)), now, metrics);
+            let overdue = CheckResult {
+                outcome: Err(Failure::Unclear("its check is overdue".into())),
+                line: String::new(),
+            };
+            self.log_outcome(&overdue, now, metrics);
         }
     }
 
-    /// Logs each change once.
-    fn log_outcome(&mut self, outcome: Result<(), Failure>, now: Instant, metrics: &Metrics) {
-        let name = &self.name;
+    /// Logs each change once. A new line of output alone is no change.
+    fn log_outcome(&mut self, result: &CheckResult, now: Instant, metrics: &Metrics) {
+        let (name, outcome) = (&self.name, &result.outcome);
         metrics.check(name, outcome.is_ok());
         let Some(watched) = &mut self.watched else {
             return;
         };
         let kind = outcome.as_ref().copied().map_err(discriminant);
         let before = watched.logged.replace(kind);
-        if before == watched.logged {
+        let reason = watched
+            .failure
+            .as_ref()
+            .map(|failure| failure.for_monitors("", None));
+        let reason = reason.map(|reason| (reason.kind, reason.number));
+        let has_new_reason = (watched.logged_reason)
+            .is_some_and(|(logged, since)| Some(logged) != reason && now >= since + LOG_PAUSE);
+        if before == watched.logged && !has_new_reason {
             return;
         }
+        watched.logged_reason = reason.map(|reason| (reason, now));
+        let line = result.quoted_line();
         match outcome {
             Ok(()) => {
                 tracing::info!(service = %name, "{name} works, sending beats ({})", watched.check);
             }
             Err(Failure::Broken(why)) if watched.reports_at_once && !watched.is_starting(now) => {
-                tracing::warn!(service = %name, "{name} does not work, reporting its failure: {why}");
+                tracing::warn!(service = %name, "{name} does not work, reporting its failure: {why}{line}");
             }
             Err(Failure::Broken(why)) => {
-                tracing::warn!(service = %name, "{name} does not work, no more beats: {why}");
+                tracing::warn!(service = %name, "{name} does not work, no more beats: {why}{line}");
             }
             Err(Failure::Unclear(why)) => {
-                tracing::warn!(service = %name, "cannot check {name}, no more beats: {why}");
+                tracing::warn!(service = %name, "cannot check {name}, no more beats: {why}{line}");
             }
         }
     }

@@ -105,9 +105,11 @@ pub async fn run(config: AgentConfig) -> anyhow::Result<Trial> {
 /// Runs a service's check once.
 async fn try_check(service: &ServiceConfig) -> Result<String, Problem> {
     let begun = Instant::now();
-    let found = service.check.run(service.timeout).await;
+    let found = service.check.examine(service.timeout).await;
     let took = Duration::from_millis(begun.elapsed().as_millis() as u64);
-    found.map_err(|failure| Problem::Failed(failure.to_string()))?;
+    if let Err(failure) = &found.outcome {
+        return Err(Problem::Failed(format!("{failure}{}", found.quoted_line())));
+    }
     if let Check::Systemd(check) = &service.check
         && check.has_no_process().await
     {

@@ -1,16 +1,22 @@
 //! Runs a command, which exits with 0 if the service works.
 
 use std::{
+    io,
     os::unix::process::ExitStatusExt as _,
+    pin::pin,
     process::{ExitStatus, Stdio},
     time::Duration,
 };
 
 use heartprobe_os::command::{RunningCommand, log_output};
+use heartprobe_verdicts::check_failure::CheckFailureKind as Kind;
 use rustix::process::Signal;
 use tokio::{io::AsyncReadExt as _, process, time::sleep};
 
-use super::{Failure, Fault};
+use super::{
+    Failure, Fault,
+    output::{CheckOutput, pipe},
+};
 
 /// With these, a command would talk to systemd in the agent's name.
 const SYSTEMD_VARIABLES: [&str; 3] = ["NOTIFY_SOCKET", "WATCHDOG_PID", "WATCHDOG_USEC"];
@@ -39,18 +45,23 @@ impl CommandCheck {
         Self { argv }
     }
 
-    /// Runs it. If this is dropped before the end, the command and everything that it has started
-    /// are killed.
-    pub async fn run(&self) -> Result<(), Failure> {
-        self.run_and_log(None).await
+    /// Runs it, and keeps the beginning of its output. If this is dropped before the end, the
+    /// command and everything that it has started are killed.
+    pub(super) async fn run(&self, output: &mut CheckOutput) -> Result<(), Failure> {
+        let (mut pipe, [stdout, stderr]) = pipe().map_err(|error| self.cannot_run(&error))?;
+        let mut ended = pin!(self.wait(self.start(stdout.into(), stderr.into())?));
+        let outcome = tokio::select! {
+            outcome = &mut ended => outcome,
+            () = output.read(&mut pipe) => return ended.await,
+        };
+        output.finish(pipe);
+        outcome
     }
 
-    /// Works like [`Self::run`], and logs the first lines of standard error under `name`, if one is
-    /// given.
-    pub async fn run_and_log(&self, name: Option<String>) -> Result<(), Failure> {
-        let errors = name.as_ref().map_or_else(Stdio::null, |_| Stdio::piped());
-        let mut running = self.start(Stdio::null(), errors)?;
-        if let (Some(name), Some(errors)) = (name, running.child.stderr.take()) {
+    /// Works like [`Self::run`], and logs the first lines of standard error under `name`.
+    pub async fn run_and_log(&self, name: String) -> Result<(), Failure> {
+        let mut running = self.start(Stdio::null(), Stdio::piped())?;
+        if let Some(errors) = running.child.stderr.take() {
             // A service that the command started may go on writing to the pipe.
             tokio::spawn(log_output(name, errors));
         }
@@ -88,20 +99,32 @@ impl CommandCheck {
     }
 
     fn start(&self, output: Stdio, errors: Stdio) -> Result<RunningCommand, Failure> {
-        let program = self.program();
-        let mut command = process::Command::new(program);
+        let mut command = process::Command::new(self.program());
         command.args(self.argv.iter().skip(1));
         command.stdin(Stdio::null()).stdout(output).stderr(errors);
         for variable in SYSTEMD_VARIABLES {
             command.env_remove(variable);
         }
-        RunningCommand::start(&mut command)
-            .map_err(|error| Failure::Unclear(format!("cannot run {program}: {error}")))
+        RunningCommand::start(&mut command).map_err(|error| self.cannot_run(&error))
+    }
+
+    fn cannot_run(&self, error: &io::Error) -> Failure {
+        Failure::of_error(
+            Kind::CannotRun,
+            &format!("cannot run {}", self.program()),
+            error,
+        )
     }
 
     async fn wait(&self, mut running: RunningCommand) -> Result<(), Failure> {
         let program = self.program();
-        let lost = |error| Failure::Unclear(format!("cannot wait for {program}: {error}"));
+        let lost = |error| {
+            Failure::of_error(
+                Kind::CannotCheck,
+                &format!("cannot wait for {program}"),
+                &error,
+            )
+        };
         let status = running.wait().await.map_err(lost)?;
         if status.signal() == Some(Signal::TERM.as_raw()) {
             sleep(STOP_TIME).await;
@@ -113,9 +136,10 @@ impl CommandCheck {
 fn judge(program: &str, status: ExitStatus) -> Result<(), Failure> {
     match (status.code(), status.signal().unwrap_or_default()) {
         (Some(0), _) => Ok(()),
-        (Some(code), _) if NOT_RUN.contains(&code) => Err(Failure::Unclear(format!(
-            "{program} exited with {code}: a program is missing, or may not be run"
-        ))),
+        (Some(code), _) if NOT_RUN.contains(&code) => Err(Failure::unclear(
+            Kind::CannotRun,
+            format!("{program} exited with {code}: a program is missing, or may not be run"),
+        )),
         (Some(code), _) => Err(Fault::Exit(code).into()),
         (None, signal) => Err(Fault::Signal(signal).into()),
     }

@@ -10,6 +10,9 @@ use super::{Failure, Fault};
 /// If the agent notices a deadline this much too late, the agent itself did not run.
 const PAUSE: Duration = Duration::from_secs(1);
 
+/// How long a check that has failed waits for details.
+const MOMENT: Duration = Duration::from_millis(200);
+
 /// When a check must have ended.
 #[derive(Clone, Copy, Debug)]
 pub struct Deadline {
@@ -47,7 +50,12 @@ impl Deadline {
         timeout_at(self.at, work).await.unwrap_or_else(|_| {
             let limit = show_duration(self.limit);
             let why = format!("no answer from {helper} within {limit}");
-            Err(Failure::Unclear(why))
+            Err(Failure::Unclear(why.as_str().into()))
         })
+    }
+
+    /// Gives `work` a moment, but no time beyond the deadline. Its result decides nothing.
+    pub async fn briefly(self, work: impl Future<Output = ()>) {
+        let _ = timeout_at(self.at.min(Instant::now() + MOMENT), work).await;
     }
 }

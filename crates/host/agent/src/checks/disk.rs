@@ -3,6 +3,7 @@
 use std::{io, path::Path, sync::Arc};
 
 use heartprobe_os::threads;
+use heartprobe_verdicts::check_failure::CheckFailureKind as Kind;
 use tokio::sync::{Mutex, TryLockError};
 
 use super::{Failure, Fault};
@@ -24,7 +25,7 @@ impl Disk {
             let _turn = turn;
             access()
         });
-        let no_thread = |error: io::Error| Failure::Unclear(error.to_string());
+        let no_thread = |error: io::Error| Failure::unclear(Kind::CannotCheck, error.to_string());
         accessing.await.map_err(no_thread)?
     }
 }
@@ -35,6 +36,10 @@ pub fn failure(path: &Path, error: &io::Error) -> Failure {
     use io::ErrorKind::{NotADirectory, NotConnected, NotFound};
     match error.kind() {
         NotFound | NotADirectory | NotConnected => Fault::NoFile(path.to_owned()).into(),
-        _ => Failure::Unclear(format!("cannot read {}: {error}", path.display())),
+        _ => Failure::of_error(
+            Kind::CannotCheck,
+            &format!("cannot read {}", path.display()),
+            error,
+        ),
     }
 }

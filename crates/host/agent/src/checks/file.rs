@@ -7,6 +7,8 @@ use std::{
     time::{Duration, Instant, SystemTime},
 };
 
+use heartprobe_verdicts::check_failure::CheckFailureKind as Kind;
+
 use super::{
     Failure, Fault,
     disk::{self, Disk},
@@ -71,11 +73,14 @@ impl FileCheck {
         let same = last.filter(|last| last.written == written);
         let by_sighting = same.map(|last| last.age + at.duration_since(last.at));
         let Some(age) = by_clock.into_iter().chain(by_sighting).min() else {
-            return Err(Failure::Unclear(format!(
-                "the time of {} is {} in the future; correct the clock",
-                self.path.display(),
-                whole_seconds(ahead)
-            )));
+            return Err(Failure::unclear(
+                Kind::CannotCheck,
+                format!(
+                    "the time of {} is {} in the future; correct the clock",
+                    self.path.display(),
+                    whole_seconds(ahead)
+                ),
+            ));
         };
         *last = Some(Sighting { written, age, at });
         if age <= self.fresh {

@@ -1,13 +1,14 @@
 //! Checks that a page is served: GET is answered with 2xx.
 
-use heartprobe_http::{HttpClient, HttpError, parse_url, redacted};
-use hyper::{Request, StatusCode, Uri, body::Bytes};
+use heartprobe_http::{HttpClient, HttpError, OpenAnswer, parse_url, redacted};
+use heartprobe_verdicts::check_failure::CheckFailureKind as Kind;
+use hyper::{Request, Uri, body::Bytes};
 use tokio_rustls::rustls::{
     CertificateError::{Expired, ExpiredContext},
     Error::InvalidCertificate,
 };
 
-use super::{Deadline, Failure, Fault, TcpCheck};
+use super::{Deadline, Failure, Fault, TcpCheck, output::CheckOutput};
 
 /// A page.
 #[derive(Debug)]
@@ -25,7 +26,11 @@ impl HttpCheck {
     }
 
     /// Requests the page, without a proxy, and without following redirects.
-    pub(super) async fn run(&self, deadline: Deadline) -> Result<(), Failure> {
+    pub(super) async fn run(
+        &self,
+        deadline: Deadline,
+        body: &mut CheckOutput,
+    ) -> Result<(), Failure> {
         // The client's errors do not tell whether the name or this host is to blame. A lookup
         // beside the request does, and so does a plain connection after a failed one.
         let server = self.server();
@@ -44,18 +49,27 @@ impl HttpCheck {
             Ok(answer) => answer,
             Err(late) => return addresses.and(Err(late)),
         };
-        let status = answer.map_err(|error| failure(&error))?;
+        let mut answer = answer.map_err(|error| failure(&error))?;
+        let (status, _) = answer.head();
         if status.is_success() {
             return Ok(());
         }
+        let read_line = async {
+            while !body.has_line()
+                && let Ok(Some(part)) = answer.part().await
+            {
+                body.add(&part);
+            }
+        };
+        deadline.briefly(read_line).await;
         let url = redacted(&self.uri);
         Err(Fault::Status { url, status }.into())
     }
 
-    async fn request(&self) -> Result<StatusCode, HttpError> {
+    async fn request(&self) -> Result<OpenAnswer, HttpError> {
         let request = Request::get(&self.uri).body(Bytes::new());
         let request = request.map_err(anyhow::Error::from)?;
-        Ok(HttpClient::direct().send(request, 0).await?.status())
+        HttpClient::direct().open(request).await
     }
 
     fn server(&self) -> TcpCheck {
@@ -71,17 +85,16 @@ impl HttpCheck {
 /// An expired certificate fails the service's users too. Any other may only be unknown to this
 /// host, or be for another name than the check uses.
 fn failure(error: &HttpError) -> Failure {
-    let is_unclear = match error {
+    let text = error.to_string();
+    match error {
         HttpError::Tls {
             cause: InvalidCertificate(why),
             ..
-        } => !matches!(why, Expired | ExpiredContext { .. }),
-        HttpError::Request(_) => true,
-        _ => false,
-    };
-    if is_unclear {
-        Failure::Unclear(error.to_string())
-    } else {
-        Fault::NoResponse(error.to_string()).into()
+        } => match why {
+            Expired | ExpiredContext { .. } => Fault::ExpiredCertificate(text).into(),
+            _ => Failure::unclear(Kind::CertificateUntrusted, text),
+        },
+        HttpError::Request(_) => Failure::unclear(Kind::CannotCheck, text),
+        _ => Fault::NoResponse(text).into(),
     }
 }

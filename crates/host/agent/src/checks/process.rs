@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use heartprobe_verdicts::check_failure::CheckFailureKind as Kind;
 use rustix::{
     io::Errno,
     param::clock_ticks_per_second,
@@ -62,7 +63,8 @@ impl ProcessCheck {
         match fs::read("/proc/1/comm") {
             Ok(_) => Err(failure),
             Err(error) if is_shortage(&error) => Err(unreadable(&error)),
-            Err(_) => Err(Failure::Unclear(
+            Err(_) => Err(Failure::unclear(
+                Kind::PermissionDenied,
                 "/proc hides the processes of other users (hidepid); use another check".into(),
             )),
         }
@@ -81,7 +83,7 @@ impl ProcessCheck {
 }
 
 fn unreadable(error: &io::Error) -> Failure {
-    Failure::Unclear(format!("cannot read /proc: {error}"))
+    Failure::of_error(Kind::CannotCheck, "cannot read /proc", error)
 }
 
 /// Returns how long after the boot a process began; `None` if it has ended, as a zombie has.
@@ -93,9 +95,9 @@ pub fn running_since(pid: u32) -> Result<Option<Duration>, Failure> {
     let stat = match fs::read(&path) {
         Ok(stat) => stat,
         Err(error) if exists(pid) => {
-            return Err(Failure::Unclear(format!(
-                "process {pid} exists, but {path} cannot be read: {error}"
-            )));
+            let what = format!("process {pid} exists, but {path} cannot be read");
+            // With hidepid, the file seems not to exist.
+            return Err(Failure::of_error(Kind::PermissionDenied, &what, &error));
         }
         Err(_) => return Ok(None),
     };

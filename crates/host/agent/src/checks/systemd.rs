@@ -2,6 +2,7 @@
 
 use std::{path::Path, time::Duration};
 
+use heartprobe_verdicts::check_failure::CheckFailureKind as Kind;
 use tokio::time::timeout;
 
 use super::{CommandCheck, Failure, Fault};
@@ -32,9 +33,10 @@ impl SystemdCheck {
             {
                 Fault::InactiveUnit(unit.clone(), code).into()
             }
-            Failure::Broken(fault) => Failure::Unclear(format!(
-                "cannot ask systemd about {unit}: systemctl {fault}; {error}"
-            )),
+            Failure::Broken(fault) => Failure::unclear(
+                Kind::CannotCheck,
+                format!("cannot ask systemd about {unit}: systemctl {fault}; {error}"),
+            ),
             unclear @ Failure::Unclear(_) => unclear,
         })
     }

@@ -6,6 +6,7 @@ use std::{
 };
 
 use heartprobe_os::threads;
+use heartprobe_verdicts::check_failure::CheckFailureKind as Kind;
 use rustix::io::Errno;
 use tokio::net::TcpStream;
 
@@ -42,7 +43,13 @@ impl TcpCheck {
         if let Ok(ip) = host.parse::<IpAddr>() {
             return Ok(vec![(ip, *port).into()]);
         }
-        let unknown = |error| Failure::Unclear(format!("cannot resolve {host}: {error}"));
+        let unknown = |error| {
+            Failure::of_error(
+                Kind::NameUnresolved,
+                &format!("cannot resolve {host}"),
+                &error,
+            )
+        };
         let lookup = async { threads::look_up(host, *port).await.map_err(unknown) };
         deadline.for_checker("the name server", lookup).await
     }
@@ -50,7 +57,10 @@ impl TcpCheck {
     /// Tries each address. A fault at one of them outweighs local errors at the others, as for
     /// `localhost` on a host without IPv6.
     pub(super) async fn connect(&self, addresses: &[SocketAddr]) -> Result<(), Failure> {
-        let mut failure = Failure::Unclear(format!("{} has no address", self.host));
+        let mut failure = Failure::unclear(
+            Kind::NameUnresolved,
+            format!("{} has no address", self.host),
+        );
         for address in addresses {
             let Err(error) = TcpStream::connect(address).await else {
                 return Ok(());
@@ -68,7 +78,11 @@ impl TcpCheck {
                 let server = self.to_string();
                 Fault::Connect { server, errno }.into()
             }
-            _ => Failure::Unclear(format!("cannot connect to {self}: {error}")),
+            _ => Failure::of_error(
+                Kind::CannotCheck,
+                &format!("cannot connect to {self}"),
+                error,
+            ),
         }
     }
 }

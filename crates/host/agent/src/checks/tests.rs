@@ -23,6 +23,22 @@ impl Drop for Ended {
     }
 }
 
+impl Check {
+    async fn run(&self, limit: Duration) -> Result<(), Failure> {
+        self.examine(limit).await.outcome
+    }
+
+    /// Returns what the monitors are told with `output: on`.
+    async fn reason(&self, limit: Duration) -> String {
+        let CheckResult { outcome, line } = self.examine(limit).await;
+        let failure = outcome.expect_err("it should fail");
+        assert_eq!(&*failure.for_monitors(self.program(), None).output, "");
+        failure
+            .for_monitors(self.program(), Some(&line))
+            .to_string()
+    }
+}
+
 fn command(argv: &[&str]) -> Check {
     Check::Command(CommandCheck::of(argv))
 }
@@ -64,6 +80,48 @@ async fn command_check_uses_the_exit_code() {
         (&["sh", "-c", "/dev/null"], "exited with 126"),
     ] {
         is_unclear(command(argv).run(LIMIT).await, because);
+    }
+}
+
+#[tokio::test]
+async fn failed_command_has_its_first_line_of_output() {
+    for (script, reason) in [
+        (
+            "echo; echo one >&2; echo two; exit 2",
+            "sh exited with 2 (one)",
+        ),
+        ("yes | head -c 1000000; exit 3", "sh exited with 3 (y)"),
+        (
+            "printf last; kill -9 $$",
+            "sh was killed by signal 9 (last)",
+        ),
+    ] {
+        assert_eq!(
+            command(&["/bin/sh", "-c", script]).reason(LIMIT).await,
+            reason
+        );
+    }
+    let denied = command(&["/dev/null"]).reason(LIMIT).await;
+    assert!(
+        denied.starts_with("cannot check: permission denied (cannot run"),
+        "{denied}"
+    );
+}
+
+#[tokio::test]
+async fn process_that_a_check_has_started_neither_delays_it_nor_loses_its_output() {
+    let folder = tempfile::tempdir().unwrap();
+    let [go, done] = ["go", "done"].map(|name| folder.path().join(name));
+    let script = "(for _ in $(seq 2000); do [ -e $0 ] && echo late && : > $1 && break; sleep 0.01; \
+                  done) & echo early; exit 1";
+    let [go_name, done_name] = [&go, &done].map(|path| path.to_str().unwrap());
+    let check = command(&["sh", "-c", script, go_name, done_name]);
+    assert_eq!(check.reason(LIMIT).await, "sh exited with 1 (early)");
+    fs::write(&go, "").unwrap();
+    let begun = Instant::now();
+    while !done.exists() {
+        assert!(begun.elapsed() < LIMIT, "it has died of its closed pipe");
+        tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
 
@@ -147,6 +205,13 @@ async fn http_check_requires_a_good_response() {
         page(&url, Duration::from_millis(50)).await,
         "no result within 50ms",
     );
+}
+
+#[tokio::test]
+async fn failed_request_has_the_first_line_of_its_body() {
+    let cut_off = serve_once("HTTP/1.1 503 Busy\r\nContent-Length: 99\r\n\r\ndisk is full");
+    let check = Check::Http(HttpCheck::parse(&cut_off).unwrap());
+    assert_eq!(check.reason(LIMIT).await, "HTTP 503 (disk is full)");
 }
 
 #[tokio::test]

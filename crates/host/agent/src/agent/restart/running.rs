@@ -2,11 +2,14 @@
 
 use std::{collections::HashMap, time::Duration};
 
+use heartprobe_os::clock;
 use heartprobe_values::duration::show as show_duration;
+use heartprobe_verdicts::agent_note::RestartPhase;
 use prometheus::IntCounter;
 use tokio::{
+    sync::mpsc,
     task::{Id, JoinSet},
-    time::{sleep, timeout},
+    time::{Instant, sleep, timeout},
 };
 
 use super::RestartConfig;
@@ -26,24 +29,67 @@ const SYSTEMD_ADVICE: &str =
     "; if systemd does not allow it, add a rule for polkit: /usr/share/heartprobe/polkit.rules";
 
 /// The restarts that are under way. They outlive a reload.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct RunningRestarts {
-    tasks: JoinSet<()>,
+    /// Each returns how its command has ended; `None` if that never ran.
+    tasks: JoinSet<Option<RestartPhase>>,
     running: HashMap<Id, Restart>,
+    /// Gets each restart whose command begins.
+    begun: (
+        mpsc::UnboundedSender<Restart>,
+        mpsc::UnboundedReceiver<Restart>,
+    ),
+}
+
+/// A restart has begun or ended.
+#[derive(Debug)]
+pub struct RestartNews {
+    restart: Restart,
+    /// `None`: it has ended without running its command.
+    phase: Option<RestartPhase>,
+}
+
+impl RestartNews {
+    /// Tells the services that it concerns.
+    pub fn apply(&self, services: &mut [ServiceWatch], now: Instant) {
+        let Self { restart, phase } = self;
+        for service in services {
+            match *phase {
+                _ if service.name != restart.service => {}
+                Some(phase) => service.notes.add_restart(restart.number, phase, now),
+                None => service.refund_restart(),
+            }
+            if *phase != Some(RestartPhase::Started) && restart.covers(service) {
+                service.end_restart(now);
+            }
+        }
+    }
 }
 
 /// One restart.
-#[derive(Debug)]
-pub struct Restart {
+#[derive(Clone, Debug)]
+struct Restart {
     service: String,
+    /// Identifies it to the monitors, also across restarts of the agent.
+    number: u64,
     argv: Vec<String>,
 }
 
 impl Restart {
     /// Returns whether it restarts this service. Several services can check one unit.
-    pub fn covers(&self, service: &ServiceWatch) -> bool {
+    fn covers(&self, service: &ServiceWatch) -> bool {
         let is_same = |restart: &RestartConfig| restart.command.argv == self.argv;
         service.name == self.service || service.on_failure().is_some_and(is_same)
+    }
+}
+
+impl Default for RunningRestarts {
+    fn default() -> Self {
+        Self {
+            tasks: JoinSet::new(),
+            running: HashMap::new(),
+            begun: mpsc::unbounded_channel(),
+        }
     }
 }
 
@@ -57,22 +103,39 @@ impl RunningRestarts {
     pub fn start(&mut self, service: &str, config: RestartConfig, counters: [IntCounter; 2]) {
         let restart = Restart {
             service: service.into(),
+            number: clock::unix_millis(),
             argv: config.command.argv.clone(),
         };
-        let task = self.tasks.spawn(run(service.into(), config, counters));
+        let begun = self.begun.0.clone();
+        let task = self
+            .tasks
+            .spawn(run(restart.clone(), config, counters, begun));
         self.running.insert(task.id(), restart);
     }
 
-    /// Waits for the end of a restart; `None` if none is under way. Can be cancelled.
-    pub async fn next_end(&mut self) -> Option<Restart> {
-        let ended = self.tasks.join_next_with_id().await?;
-        let task = ended.map_or_else(|panic| panic.id(), |(task, ())| task);
-        self.running.remove(&task)
+    /// Waits until the command of a restart begins, or a restart ends. Can be cancelled.
+    pub async fn next(&mut self) -> Option<RestartNews> {
+        let (restart, phase) = tokio::select! {
+            biased;
+            Some(restart) = self.begun.1.recv() => (restart, Some(RestartPhase::Started)),
+            Some(ended) = self.tasks.join_next_with_id() => {
+                let (task, phase) =
+                    ended.unwrap_or_else(|panic| (panic.id(), Some(RestartPhase::Failed)));
+                (self.running.remove(&task)?, phase)
+            }
+        };
+        Some(RestartNews { restart, phase })
     }
 }
 
 /// Runs the command, and logs the first lines of its standard error.
-async fn run(name: String, config: RestartConfig, counters: [IntCounter; 2]) {
+async fn run(
+    restart: Restart,
+    config: RestartConfig,
+    counters: [IntCounter; 2],
+    begun: mpsc::UnboundedSender<Restart>,
+) -> Option<RestartPhase> {
+    let name = restart.service.clone();
     let RestartConfig {
         command,
         unit,
@@ -94,20 +157,22 @@ async fn run(name: String, config: RestartConfig, counters: [IntCounter; 2]) {
         let _ = timeout(limit, started).await;
         let state = unit_property(&unit, "ActiveState").await;
         if !matches!(state.as_deref(), Some("failed" | "inactive")) {
-            return;
+            return None;
         }
     }
     let argv = command.argv.join(" ");
     let failures = limits.failures;
     tracing::warn!(service = %name, "restarting {name} by {argv}: at least {failures} checks in a row have failed");
+    // The receiver outlives this task.
+    let _ = begun.send(restart);
     let errors = format!("restart of {name}");
-    let error = match timeout(limit, command.run_and_log(Some(errors))).await {
+    let error = match timeout(limit, command.run_and_log(errors)).await {
         Ok(Ok(())) => None,
         Ok(Err(Failure::Broken(exit @ Fault::Exit(_)))) if command.program() == "systemctl" => {
             Some(format!("{exit}{SYSTEMD_ADVICE}"))
         }
         Ok(Err(Failure::Broken(fault))) => Some(fault.to_string()),
-        Ok(Err(Failure::Unclear(why))) => Some(why),
+        Ok(Err(Failure::Unclear(why))) => Some(why.to_string()),
         Err(_) => Some(format!("not done within {}", show_duration(limit))),
     };
     if let Some(why) = &error {
@@ -116,4 +181,5 @@ async fn run(name: String, config: RestartConfig, counters: [IntCounter; 2]) {
         tracing::info!(service = %name, "{name} was restarted");
     }
     counters[usize::from(error.is_none())].inc();
+    Some(error.map_or(RestartPhase::Succeeded, |_| RestartPhase::Failed))
 }

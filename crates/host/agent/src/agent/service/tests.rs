@@ -20,6 +20,7 @@ fn wanted(program: &str) -> ServiceConfig {
         interval: Duration::from_secs(5),
         timeout: Duration::from_secs(2),
         reports_at_once: false,
+        sends_output: false,
         on_failure: None,
     }
 }
@@ -79,9 +80,9 @@ impl Timeline {
 
     /// Records a result, and returns whether a beat is due at once.
     fn check(&mut self, second: u64, outcome: Result<(), Failure>) -> bool {
-        let now = self.at(second);
+        let (now, line) = (self.at(second), String::new());
         self.service
-            .record_check(outcome, None, now, &Metrics::new())
+            .record_check(&CheckResult { outcome, line }, None, now, &Metrics::new())
     }
 
     /// Returns its next beats, five at most.
@@ -122,6 +123,19 @@ fn failure_is_reported_by_a_few_beats_if_configured() {
             assert_eq!(beats.len(), reports);
             assert!(beats.iter().all(Message::reports_failure));
         }
+    }
+}
+
+#[test]
+fn each_beat_that_reports_a_failure_has_a_note_that_is_not_older() {
+    let mut timeline = Timeline::new(&at_once());
+    let (now, health) = (timeline.at(10), HostHealth { health: 0, boot: 7 });
+    timeline.check(10, Ok(()));
+    assert_eq!(timeline.service.due_notes(now, health), []);
+    timeline.check(10, BROKEN);
+    for _ in 0..REPORTS {
+        let beat = timeline.service.next_beat(now, health).unwrap();
+        assert!(timeline.service.due_notes(now, health)[0].time >= beat.time);
     }
 }
 

@@ -1,0 +1,184 @@
+//! Why a check fails: from real agents to the page, the commands and the history of every monitor.
+
+use std::{
+    fs,
+    io::{Read as _, Write as _},
+    net::{SocketAddr, TcpListener},
+    path::Path,
+    process::Command,
+    time::Duration,
+};
+
+use heartprobe_tests::{
+    beats::Hearing,
+    cluster::{Cluster, configure, until_live},
+    daemon::{Daemon, folder, heartprobe},
+    http,
+    process::{Process, eventually},
+    require_root,
+};
+use heartprobe_verdicts::agent_note::{AgentNote, RestartPhase};
+use serde_json::{Value, json};
+
+use crate::paging::silence::Pager;
+
+const WITHIN: Duration = Duration::from_secs(40);
+
+const DISK: &str = "disk /var/lib/app is full";
+const CLIENTS: &str = "FATAL: sorry, too many clients already";
+
+/// The host, the settings of its service `app`, and the reason that monitors show.
+const HOSTS: [(&str, &str, &str); 5] = [
+    (
+        "web-1",
+        "check: {http: 'http://127.0.0.1:8001/'}, timeout: 10s, report: at-once, output: on",
+        "HTTP 503 (disk /var/lib/app is full)",
+    ),
+    (
+        "web-2",
+        "check: {http: 'http://127.0.0.1:8002/'}, timeout: 10s, report: at-once",
+        "connection refused",
+    ),
+    (
+        "web-3",
+        "check: {http: 'http://127.0.0.1:8003/'}, timeout: 1s, report: at-once",
+        "timed out after 1 s",
+    ),
+    (
+        "web-4",
+        "check: {command: [/dev/null]}, report: at-once",
+        "cannot check: permission denied",
+    ),
+    (
+        "db-1",
+        "check: {command: [sh, pg_isready]}, timeout: 5s, \
+         on_failure: {command: ['false'], failures: 1, per_hour: 1, wait: 1s}",
+        "sh exited with 2",
+    ),
+];
+
+/// Returns the command that runs the agent of a host, with its files in this folder. `tap` gets
+/// what the monitors get.
+fn agent(files: &Path, tap: SocketAddr, (host, settings, _): (&str, &str, &str)) -> Command {
+    let config = format!(
+        "host: {host}\nmonitors: [198.18.0.1, 198.18.1.1, '{tap}']\nreflect: off\nsocket: off\n\
+         restart_time: 0s\nservices: [{{name: app, interval: 200ms, {settings}}}]\n"
+    );
+    fs::write(files.join(host), config).unwrap();
+    let mut agent = heartprobe();
+    agent
+        .args(["agent", "--config.file", host])
+        .current_dir(files);
+    agent
+}
+
+/// Waits until every monitor shows a host as expected.
+fn until_all(monitors: &[Daemon<'_>], host: &str, is_right: impl Fn(&Value) -> bool) {
+    for monitor in monitors {
+        let target = || monitor.json(&format!("targets?text={host}"))["targets"][0].take();
+        let has_come = eventually(WITHIN, || is_right(&target()));
+        assert!(has_come, "{}\n{}", target(), monitor.log());
+    }
+}
+
+#[test]
+fn every_monitor_says_why_a_check_fails() {
+    require_root!();
+    let (cluster, files) = (Cluster::new(2), folder());
+    let (fleet, files) = (&cluster.net.fleet, files.path());
+    let pager = Pager::start(&[cluster.namespace(0), cluster.namespace(1)]);
+    let _reflector = heartprobe_tests::daemon::reflect(fleet);
+    let _full = http::serve(fleet, ([127, 0, 0, 1], 8001).into(), |mut stream| {
+        let _ = stream.read(&mut [0; 4096]);
+        let _ = stream.write_all(format!("HTTP/1.1 503 Busy\r\n\r\n{DISK}\nmore").as_bytes());
+    });
+    let _hanging = fleet.enter(|| TcpListener::bind("127.0.0.1:8003")).unwrap();
+    let tap = fleet.enter(Hearing::new);
+    let script = format!("[ ! -e broken ] || {{ echo '{CLIENTS}' >&2; exit 2; }}");
+    fs::write(files.join("pg_isready"), script).unwrap();
+    let mut agents =
+        Vec::from(HOSTS.map(|host| Process::start(fleet, &mut agent(files, tap.at(), host))));
+
+    // Each host has one observer, and a group of its own, so that it gets its own page.
+    let groups = (1..).zip(HOSTS).map(|(number, (host, ..))| {
+        format!("{{name: {host}, targets: [{{name: {host}, address: 198.19.0.{number}}}]}}")
+    });
+    let config = format!(
+        "  observers: 1\ngroups: [{}]\nincidents: {{owner_label: group}}\n\
+         defaults: {{interval: 1s, timeout: 900ms, late_after: 850ms, services: [app], \
+         session_timeout: 3s, incident_after: 0s}}\n\
+         actions: [{{name: pager, trigger: incidents, webhook: {{url: 'http://127.0.0.1:9080/'}}}}]\n",
+        groups.collect::<Vec<_>>().join(", ")
+    );
+    let monitors = [0, 1].map(|number| {
+        let config = configure(number, &cluster.addresses(), &config);
+        cluster.start_by(heartprobe(), number, &config)
+    });
+    until_live(&monitors[0], 2);
+    let is_up = |target: &Value| target["services"][0]["state"] == "up" && target["state"] == "up";
+    until_all(&monitors, "db-1", is_up);
+
+    tap.forget();
+    fs::write(files.join("broken"), "").unwrap();
+    for phase in [RestartPhase::Started, RestartPhase::Failed] {
+        tap.until("the note of a restart", |message| {
+            let note = AgentNote::decode(message).filter(|_| AgentNote::is_in(message));
+            matches!(note, Some(AgentNote::Restart(restart)) if restart.phase == phase)
+        });
+    }
+    for (host, _, reason) in HOSTS {
+        let cause = format!("app: {reason}");
+        until_all(&monitors, host, |target| {
+            target["cause"] == cause && target["services"][0]["cause"] == cause
+        });
+    }
+    pager.until(&["start", "db-1", "sh exited with 2"]);
+    let fields = json!([{"service": "app", "kind": "exit_code", "number": 2, "program": "sh"}]);
+    for monitor in &monitors {
+        let events = || monitor.json("events?target=db-1")["events"].take();
+        let has_fields =
+            |event: &Value| event["to"] == "zombie" && event["facts"]["checks"] == fields;
+        let is_recorded = eventually(WITHIN, || {
+            events().as_array().unwrap().iter().any(has_fields)
+        });
+        assert!(is_recorded, "{}", events());
+        let metrics = monitor.metrics();
+        let mut labels = metrics
+            .lines()
+            .filter(|line| line.starts_with("heartprobe_incident_affected"));
+        assert!(labels.all(|line| !line.contains("exited")), "{metrics}");
+    }
+    for (command, line) in [
+        ("status", "app on web-3: timed out after 1 s"),
+        ("targets", "app: connection refused"),
+        ("services", "1 dead: app: cannot check: permission denied"),
+    ] {
+        let output = cluster
+            .namespace(1)
+            .enter(|| heartprobe().arg(command).output());
+        let output = String::from_utf8(output.unwrap().stdout).unwrap();
+        assert!(output.contains(line), "{output}");
+    }
+
+    // Without `output: on`, the line stays on its host.
+    assert!(
+        agents[4].stderr().contains(CLIENTS),
+        "{}",
+        agents[4].stderr()
+    );
+    let trial = fleet.enter(|| agent(files, tap.at(), HOSTS[4]).arg("--check").output());
+    let trial = String::from_utf8(trial.unwrap().stdout).unwrap();
+    assert!(
+        trial.contains(&format!("exited with 2; output: {CLIENTS}")),
+        "{trial}"
+    );
+
+    fs::remove_file(files.join("broken")).unwrap();
+    until_all(&monitors, "db-1", is_up);
+    drop(agents.pop());
+    until_all(&monitors, "db-1", |target| target["state"] == "zombie");
+    for monitor in &monitors {
+        let targets = monitor.json("targets?text=db-1").to_string();
+        assert!(!targets.contains("exit"), "{targets}");
+    }
+}
