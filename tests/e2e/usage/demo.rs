@@ -50,6 +50,7 @@ fn story_has_six_incidents_for_an_ordinary_user() {
     let net = Net::new();
     let (mut demo, temporary) = start(&net, heartprobe_as_nobody());
     until_printed(&demo, "timed by sockets: eBPF needs root; run sudo ");
+    until_printed(&demo, "timed out after 1 s");
     until_printed(&demo, "db-1777: drained by rule drain");
     until_printed(&demo, "db-1777: rule restart runs its command");
     until_printed(&demo, "db-1777: no longer drained by rule drain");

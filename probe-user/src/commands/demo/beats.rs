@@ -2,6 +2,10 @@
 
 use heartprobe_agent::beats::job::{Outcome, OutputPart, RunReport, job_identity};
 use heartprobe_os::clock;
+use heartprobe_verdicts::{
+    agent_note::AgentNote,
+    check_failure::{CheckFailure, CheckFailureKind},
+};
 use probe_common::{siphash::identity, wire::Message};
 
 use super::{
@@ -13,6 +17,7 @@ const BACKUP_HOST: Host = Host {
     rack: 1,
     slot: *DB.end(),
 };
+const CHECK_TIMEOUT_MILLIS: u32 = 1_000;
 const BACKUP_MILLIS: u32 = 800;
 const BACKUP_OUTPUT: &str = "dumping table customers\ndumping table orders\n\
     error: cannot write /backup/shop.dump: No space left on device";
@@ -29,14 +34,15 @@ impl Beats {
     pub fn messages(&mut self, scene: Scene) -> Vec<(Host, Message)> {
         self.seq += 1;
         let (seq, service, now) = (self.seq, identity("postgres"), clock::monotonic().0);
-        let beats = Host::all(DB)
-            .filter(|&host| !scene.hangs(host))
-            .map(|host| {
-                (
-                    host,
-                    Message::beat(identity(&host.to_string()), service, seq, 1, now),
-                )
-            });
+        let beats = Host::all(DB).flat_map(|host| {
+            let beat = Message::beat(identity(&host.to_string()), service, seq, 1, now);
+            let messages = if scene.hangs(host) {
+                timeout_notes(&beat)
+            } else {
+                vec![beat]
+            };
+            messages.into_iter().map(move |message| (host, message))
+        });
         let reports = self.backup(scene == Scene::BackupFails).into_iter();
         let all = beats.chain(reports.map(|report| (BACKUP_HOST, report)));
         all.filter(|&(host, _)| !scene.is_down(host)).collect()
@@ -62,4 +68,11 @@ impl Beats {
         }
         messages
     }
+}
+
+/// Returns what an agent sends in place of a heartbeat while its check hangs.
+fn timeout_notes(beat: &Message) -> Vec<Message> {
+    let failure = CheckFailure::new(CheckFailureKind::TimedOut, CHECK_TIMEOUT_MILLIS, b"", b"");
+    let notes = AgentNote::of_failure(&failure, 0);
+    notes.iter().map(|note| note.encode(beat)).collect()
 }
