@@ -38,7 +38,7 @@ use serde::{Deserialize, Serialize};
 
 use self::{
     shard::{Observer, Shard},
-    steps::{DAY, LatencyStep, csv, rounded, times},
+    steps::{DAY, LatencyStep, csv, read_steps, rounded, times},
     subject::Subject,
 };
 use crate::{
@@ -159,10 +159,13 @@ async fn get_latency(
     let is_csv = query.format == Some(LatencyFormat::Csv);
     let is_zone = query.label.is_some();
     let folder = board.folder.get().cloned();
-    let found =
-        threads::run_at_low_priority(&threads::SEARCHES, move || Subject::find(&live, &query))
-            .await;
-    let subject =
+    let find = move || {
+        let subject = Subject::find(&live, &query)?;
+        let endpoints = is_csv.then(|| subject.endpoints(&live));
+        Ok::<_, Problem>((subject, endpoints.unwrap_or_default()))
+    };
+    let found = threads::run_at_low_priority(&threads::SEARCHES, find).await;
+    let (subject, endpoints) =
         found.map_err(|error| Problem(StatusCode::SERVICE_UNAVAILABLE, error.to_string()))??;
     let mut report = LatencyReport {
         scope: subject
@@ -186,28 +189,27 @@ async fn get_latency(
         let wanted = times.clone();
         let read = move |_: &Path| {
             let mut damaged = DamagedFiles::new();
-            let points = read(&folder, series.key(), tier, wanted.clone(), &mut damaged)?;
-            let before = wanted.start..points.first().map_or(wanted.end, |first| first.time);
+            let steps = read_steps(&folder, series.key(), tier, &wanted, &mut damaged)?;
+            let before = wanted.start..steps.first().map_or(wanted.end, |first| first.start);
             Ok((
-                points,
+                steps,
                 is_zone && has_steps(&folder, tier, &before)?,
                 availability(&folder, series.key(), now, &mut damaged)?,
                 note_damage(damaged),
             ))
         };
-        let (points, is_new, availability, damage) = read_history(&shared, read).await?;
+        let (steps, is_new, availability, damage) = read_history(&shared, read).await?;
         report.damage = damage;
         if is_new && report.missing.is_none() {
             report.notices.push(NEW_ZONE.to_owned());
         }
-        (report.steps, report.availability) =
-            (points.into_iter().map(Into::into).collect(), availability);
+        (report.steps, report.availability) = (steps, availability);
     }
     if is_csv {
         if let Some(why) = report.missing.filter(|_| report.steps.is_empty()) {
             return Err(Problem(StatusCode::NOT_FOUND, why));
         }
-        let rows = stream::iter([Ok(csv(&report.steps))]);
+        let rows = stream::iter([Ok(csv(&report.steps, &endpoints))]);
         return Ok(heartprobe_web::api::csv::stream(
             rows,
             report.damage.as_deref(),

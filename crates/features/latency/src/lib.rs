@@ -20,6 +20,8 @@
 
 mod api;
 mod board;
+mod counts;
+mod endpoints;
 mod feature;
 mod outline;
 mod period;
@@ -34,6 +36,8 @@ mod summary;
 
 pub use self::{
     board::Series,
+    counts::PingCounts,
+    endpoints::PingEndpoints,
     feature::Latency,
     period::{PeriodGraph, PeriodSummaries, summarize},
     read::{Point, read},

@@ -9,12 +9,13 @@ use heartprobe_live::snapshot::Live;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    DamagedFiles, Series, Summary, TIERS, Tier,
-    api::steps::LatencyStep,
+    DamagedFiles, PingCounts, Series, Summary, TIERS, Tier,
+    api::steps::{LatencyStep, read_steps},
     board::{LatencyBoard, note_damage},
+    counts::COUNTS_FOLDER,
     rank::{Order, rank},
-    read::{read, scan},
-    segment,
+    read::scan,
+    segment::{self, Record},
 };
 
 const HOURS: Tier = TIERS[2];
@@ -41,6 +42,8 @@ const COARSE: &str =
 pub struct PeriodSummaries {
     /// One for each series; none if the monitor records no history. `observed` is in seconds.
     pub summaries: Vec<Summary>,
+    /// The pings of each series; `None` unless they were counted for the whole time of its summary.
+    pub counts: Vec<Option<PingCounts>>,
     /// The graphs of the series with the most downtime and loss, the worst first.
     pub graphs: Vec<PeriodGraph>,
     /// The series whose delay and loss now include HTTP or TLS targets.
@@ -73,7 +76,13 @@ pub fn summarize(
         return Ok(PeriodSummaries::default());
     };
     let mut reader = PeriodReader::new(folder, times, series.len())?;
-    let summaries = reader.summaries(series, board.tier_for(times, now, MAX_STEPS))?;
+    let tier = board.tier_for(times, now, MAX_STEPS);
+    let summaries = reader.summaries(series, tier)?;
+    let counts = reader.sums::<PingCounts>(&folder.join(COUNTS_FOLDER), series, tier)?;
+    let counts = counts.into_iter().zip(&summaries);
+    let counts = counts
+        .map(|(counts, summary)| counts.covers(summary).then_some(counts))
+        .collect();
     let recorded = series.iter().zip(&summaries);
     let recorded = recorded.filter(|(_, summary)| graphs > 0 && summary.observed > 0.0);
     let recorded: Vec<_> = recorded.map(|(series, _)| series).collect();
@@ -84,6 +93,7 @@ pub fn summarize(
     ];
     Ok(PeriodSummaries {
         summaries,
+        counts,
         graphs,
         with_requests: board.outline.load().with_requests.clone(),
         notices: notices.into_iter().flatten().collect(),
@@ -140,9 +150,19 @@ impl<'a> PeriodReader<'a> {
     }
 
     fn summaries(&mut self, series: &[Series], wanted: Tier) -> io::Result<Vec<Summary>> {
+        self.sums(self.folder, series, wanted)
+    }
+
+    /// Merges the records in `folder` into one for each series.
+    fn sums<R: Record>(
+        &mut self,
+        folder: &Path,
+        series: &[Series],
+        wanted: Tier,
+    ) -> io::Result<Vec<R>> {
         let hours = self.times.end.saturating_sub(self.times.start) / HOURS.step;
         let batch = BATCH_STEPS / hours.clamp(MAX_STEPS, 24 * HOURS.days);
-        let mut summaries = Vec::new();
+        let mut sums = Vec::new();
         for batch in series.chunks(batch as usize) {
             let keys: Vec<_> = batch.iter().map(Series::key).collect();
             let mut steps = vec![Vec::new(); keys.len()];
@@ -150,16 +170,16 @@ impl<'a> PeriodReader<'a> {
             while start < self.times.end {
                 let (tier, end) = self.part(start, wanted);
                 let part = start..end.min(self.times.end);
-                let take = |at: usize, summary, source: Tier| {
+                let take = |at: usize, record: R, source: Tier| {
                     self.is_coarse |= source == HALF_DAYS;
-                    steps[at].push((summary, source.step as f64));
+                    steps[at].push((record, source.step as f64));
                 };
-                scan(self.folder, &keys, tier, part, &mut self.damaged, take)?;
+                scan(folder, &keys, tier, part, &mut self.damaged, take)?;
                 start = end;
             }
-            summaries.extend(steps.iter().map(|steps| Summary::merge(steps)));
+            sums.extend(steps.iter().map(|steps| R::merge(steps)));
         }
-        Ok(summaries)
+        Ok(sums)
     }
 
     fn graphs(
@@ -174,11 +194,10 @@ impl<'a> PeriodReader<'a> {
         let ranked = rank(folder, &keys, tier, times.clone(), Order::Worst, damaged)?;
         let mut graphs = Vec::new();
         for (at, _) in ranked.into_iter().take(count) {
-            let points = read(folder, keys[at], tier, times.clone(), damaged)?;
             graphs.push(PeriodGraph {
                 scope: series[at].name().to_owned(),
                 step_seconds: tier.step,
-                steps: points.into_iter().map(Into::into).collect(),
+                steps: read_steps(folder, keys[at], tier, times, damaged)?,
             });
         }
         Ok(graphs)

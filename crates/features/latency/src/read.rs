@@ -9,7 +9,10 @@ use std::{
 
 use heartprobe_os::threads;
 
-use crate::{DamagedFiles, Summary, Tier, segment};
+use crate::{
+    DamagedFiles, Summary, Tier,
+    segment::{self, Record},
+};
 
 /// One step of a series.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -32,8 +35,22 @@ pub fn read(
     times: Range<u64>,
     damaged: &mut DamagedFiles,
 ) -> io::Result<Vec<Point>> {
+    let steps = read_records(folder, key, tier, times, damaged)?.into_iter();
+    Ok(steps
+        .map(|(time, summary)| Point { time, summary })
+        .collect())
+}
+
+/// Like [`read`], for any kind of record. Returns them by the start of their step.
+pub(crate) fn read_records<R: Record>(
+    folder: &Path,
+    key: u64,
+    tier: Tier,
+    times: Range<u64>,
+    damaged: &mut DamagedFiles,
+) -> io::Result<BTreeMap<u64, R>> {
     let mut times = tier.floor(times.start)..times.end;
-    let mut parts: BTreeMap<u64, Vec<_>> = BTreeMap::new();
+    let mut parts: BTreeMap<u64, Vec<(R, f64)>> = BTreeMap::new();
     for source in tier.sources() {
         let mut steps = BTreeMap::new();
         segment::visit(folder, source, &times, damaged, |segment| {
@@ -43,19 +60,18 @@ pub fn read(
                 steps.extend(segment.steps(&times).filter_map(record));
             }
         })?;
-        for (time, summary) in steps {
+        for (time, record) in steps {
             parts
                 .entry(tier.floor(time))
                 .or_default()
-                .push((summary, source.step as f64 / tier.step as f64));
+                .push((record, source.step as f64 / tier.step as f64));
             times.start = time + source.step;
         }
     }
-    let point = |(time, parts): (u64, Vec<_>)| Point {
-        time,
-        summary: Summary::merge(&parts),
-    };
-    Ok(parts.into_iter().map(point).collect())
+    let steps = parts.into_iter();
+    Ok(steps
+        .map(|(time, parts)| (time, R::merge(&parts)))
+        .collect())
 }
 
 /// Returns whether any series has a step that begins within `times`.
@@ -66,20 +82,20 @@ pub(crate) fn has_steps(folder: &Path, tier: Tier, times: &Range<u64>) -> io::Re
         is_found = is_found
             || segment
                 .steps(times)
-                .any(|time| !segment.read(time, 0, &keys).is_empty());
+                .any(|time| !segment.read::<Summary>(time, 0, &keys).is_empty());
     })?;
     Ok(is_found)
 }
 
 /// Calls `take` for each record behind the steps that [`read`] returns, with the position of its
 /// key and its tier. Ends early if the client has left.
-pub(crate) fn scan(
+pub(crate) fn scan<R: Record>(
     folder: &Path,
     keys: &[u64],
     tier: Tier,
     times: Range<u64>,
     damaged: &mut DamagedFiles,
-    mut take: impl FnMut(usize, Summary, Tier),
+    mut take: impl FnMut(usize, R, Tier),
 ) -> io::Result<()> {
     let positions: HashMap<u64, usize> = keys.iter().copied().zip(0..).collect();
     let mut times = tier.floor(times.start)..times.end;
@@ -94,8 +110,8 @@ pub(crate) fn scan(
                 .steps(&times)
                 .take_while(|_| !threads::is_abandoned())
             {
-                for (key, summary) in segment.read_columns(time, &columns) {
-                    take(positions[&key], summary, source);
+                for (key, record) in segment.read_columns(time, &columns) {
+                    take(positions[&key], record, source);
                     read_until = read_until.max(time + source.step);
                 }
             }

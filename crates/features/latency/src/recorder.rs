@@ -101,14 +101,13 @@ impl Recording {
         if sampled == 0 {
             return;
         }
-        let rtts = self.sampler.few_rtts();
-        let series = self
-            .sampler
-            .take((sampled as f64 / TIERS[0].step as f64).min(1.0));
+        let fraction = (sampled as f64 / TIERS[0].step as f64).min(1.0);
+        let (rtts, counts) = (self.sampler.few_rtts(), self.sampler.counts(fraction));
+        let series = self.sampler.take(fraction);
         if sampled < MIN_SAMPLED.as_secs() {
             return;
         }
-        let written = self.store.append(time, &series);
+        let written = self.store.append_with_counts(time, &series, &counts);
         if written.is_ok() {
             self.store.keep_rtts(rtts);
         }

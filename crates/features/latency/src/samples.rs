@@ -2,7 +2,7 @@
 
 use heartprobe_rows::packed_rtt::PackedRtt;
 
-use crate::{PERCENTILES, Summary};
+use crate::{PERCENTILES, PingCounts, Summary};
 
 /// The maximum number of round-trip times per step. Beyond it, a random sample is kept.
 const MAX_RTTS: usize = 1_024;
@@ -36,6 +36,8 @@ pub struct Samples {
     states: [u32; 4],
     /// How much longer hosts were down than `states` say, in samples.
     correction: f64,
+    /// The samples of pinged hosts that were reachable, and of those that were not.
+    reach: [u32; 2],
 }
 
 impl Samples {
@@ -73,6 +75,24 @@ impl Samples {
     /// step has no room for began in an earlier step, which is written, so it goes to a later one.
     pub(crate) fn correct_downtime(&mut self, samples: f64) {
         self.correction += samples;
+    }
+
+    /// Notes whether a pinged host was dead or cut off.
+    pub(crate) fn note_reach(&mut self, is_unreachable: bool) {
+        self.reach[usize::from(is_unreachable)] += 1;
+    }
+
+    /// Returns the pings so far; `None` without samples. `sampled` is as for [`Self::take`].
+    pub(crate) fn counts(&self, sampled: f64) -> Option<PingCounts> {
+        let [up, down, maintenance, unknown] = self.states.map(f64::from);
+        let all = Some(up + down + maintenance + unknown).filter(|&all| all > 0.0)?;
+        let [reachable, unreachable] = self.reach.map(f64::from);
+        Some(PingCounts {
+            sent: self.answered + self.lost,
+            lost: self.lost,
+            observed: sampled * (up + down) / all,
+            unreachable: unreachable / (reachable + unreachable).max(1.0),
+        })
     }
 
     /// Returns the round-trip times so far, unless they are more than one host gives in a minute.

@@ -22,7 +22,7 @@ use std::{
 
 use rustix::fs::{Advice, fadvise};
 
-use crate::{DamagedFiles, Summary, Tier, summary::RECORD};
+use crate::{DamagedFiles, Tier, summary::RECORD};
 
 const MAGIC: [u8; 8] = *b"HPLH\x01\0\0\0";
 const HEADER: u64 = 12;
@@ -32,6 +32,19 @@ const PAGE: usize = 4_096;
 
 /// A damaged header must not use up the memory.
 const MAX_COLUMNS: usize = 1 << 22;
+
+/// What a segment holds for one series and step.
+pub(crate) trait Record: Copy {
+    /// Merges the parts of a step, each with its fraction of the step.
+    fn merge(parts: &[(Self, f64)]) -> Self;
+
+    /// Returns its bytes. Their checksum covers the series and the time, so a record in the wrong
+    /// place is refused, too.
+    fn encode(&self, key: u64, time: u64) -> [u8; RECORD];
+
+    /// Reads a record; `None` if it was never written, or is damaged.
+    fn decode(record: &[u8; RECORD], key: u64, time: u64) -> Option<Self>;
+}
 
 /// The name of a segment.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -205,18 +218,18 @@ impl Segment {
     }
 
     /// Writes a step. Returns `false`, and writes nothing, if its columns are too few for the series or far too many.
-    pub fn write(&self, time: u64, series: &[(u64, Summary)]) -> io::Result<bool> {
+    pub fn write<R: Record>(&self, time: u64, series: &[(u64, R)]) -> io::Result<bool> {
         let mut keys = self.keys();
         let known: HashMap<_, _> = keys.iter().copied().zip(0..).collect();
         let free: Vec<usize> = (0..keys.len())
             .filter(|&column| keys[column] == 0)
             .collect();
         let (mut left, mut row) = (free.iter().copied(), vec![[0; RECORD]; self.columns]);
-        for &(key, summary) in series {
+        for &(key, record) in series {
             let Some(column) = known.get(&key).copied().or_else(|| left.next()) else {
                 return Ok(false);
             };
-            (keys[column], row[column]) = (key, summary.encode(key, time));
+            (keys[column], row[column]) = (key, record.encode(key, time));
         }
         if self.columns > 2 * series.len() + 64 {
             return Ok(false);
@@ -241,7 +254,7 @@ impl Segment {
 
     /// Returns the readable records of a step in these ascending columns, each with its key. Columns that are near each other take one
     /// system call.
-    pub fn read_columns(&self, time: u64, columns: &[(usize, u64)]) -> Vec<(u64, Summary)> {
+    pub fn read_columns<R: Record>(&self, time: u64, columns: &[(usize, u64)]) -> Vec<(u64, R)> {
         let (mut found, mut records) = (Vec::new(), Vec::new());
         for run in columns.chunk_by(|(one, _), (next, _)| (next - one) * RECORD <= PAGE) {
             let (first, last) = (run[0].0, run[run.len() - 1].0);
@@ -253,7 +266,7 @@ impl Segment {
                 .is_ok()
             {
                 found.extend(run.iter().filter_map(|&(column, key)| {
-                    Some((key, Summary::decode(&records[column - first], key, time)?))
+                    Some((key, R::decode(&records[column - first], key, time)?))
                 }));
             }
         }
@@ -261,14 +274,14 @@ impl Segment {
     }
 
     /// Returns the readable records of a step with their keys, from column `first` on.
-    pub fn read(&self, time: u64, first: usize, keys: &[u64]) -> Vec<(u64, Summary)> {
+    pub fn read<R: Record>(&self, time: u64, first: usize, keys: &[u64]) -> Vec<(u64, R)> {
         let mut records = vec![[0; RECORD]; keys.len()];
         // What is cut off or unreadable stays zeros, and spoils no other step.
         let read = self.file.read_exact_at(
             records.as_flattened_mut(),
             self.offset(time) + (first * RECORD) as u64,
         );
-        let decode = |(record, &key)| Some((key, Summary::decode(record, key, time)?));
+        let decode = |(record, &key)| Some((key, R::decode(record, key, time)?));
         let decoded: Vec<_> = records.iter().zip(keys).filter_map(decode).collect();
         let written = records.iter().filter(|&&record| record != [0; RECORD]);
         if read.is_err() || decoded.len() < written.count() {

@@ -5,13 +5,14 @@
 use std::{
     collections::{BTreeMap, HashMap},
     fs, io,
-    path::PathBuf,
+    path::{Path, PathBuf},
 };
 
 use crate::{
-    DamagedFiles, FINE_SPAN, FINE_TIER, Summary, TIERS, Tier,
+    DamagedFiles, FINE_SPAN, FINE_TIER, PingCounts, Summary, TIERS, Tier,
+    counts::COUNTS_FOLDER,
     samples::percentiles,
-    segment::{self, Segment, SegmentName},
+    segment::{self, Record, Segment, SegmentName},
 };
 use heartprobe_live::ranking::sort_by_rank;
 use heartprobe_rows::packed_rtt::PackedRtt;
@@ -51,6 +52,16 @@ impl Store {
     /// # Errors
     /// If the disk fails. That minute is lost, and the next call continues.
     pub fn append(&mut self, time: u64, series: &[(u64, Summary)]) -> io::Result<()> {
+        self.append_with_counts(time, series, &[])
+    }
+
+    /// Like [`Self::append`], with the numbers of pings of some series.
+    pub(crate) fn append_with_counts(
+        &mut self,
+        time: u64,
+        series: &[(u64, Summary)],
+        counts: &[(u64, PingCounts)],
+    ) -> io::Result<()> {
         let last = match self.last {
             None => self.last_on_disk(time)?,
             last => last,
@@ -60,14 +71,9 @@ impl Store {
         if is_new_quarter || self.last.is_none() {
             self.prune(time)?;
         }
-        for &[finer, tier] in TIERS.array_windows() {
-            if let Some(ended) = last
-                .map(|last| tier.floor(last))
-                .filter(|&step| step != tier.floor(time))
-            {
-                let merged = self.merge(finer, tier, ended)?;
-                self.write(tier, ended, &merged)?;
-            }
+        for (finer, tier, ended) in ended_steps(last, time) {
+            let merged = self.merge(finer, tier, ended)?;
+            self.write(tier, ended, &merged)?;
         }
         // After a step of the clock, repeated minutes replace the earlier ones.
         if is_new_quarter || last >= Some(time) {
@@ -75,7 +81,20 @@ impl Store {
         }
         self.write(TIERS[0], time, series)?;
         self.last = Some(time);
-        Ok(())
+        let folder = self.folder.join(COUNTS_FOLDER);
+        for (finer, tier, ended) in ended_steps(last, time) {
+            let parts = parts_of_step(&folder, finer, tier, ended, &mut self.damaged)?;
+            let sums = parts
+                .iter()
+                .map(|(&key, parts)| (key, PingCounts::merge(parts)));
+            write_step(&folder, tier, ended, &sums.collect::<Vec<_>>())?;
+        }
+        write_step(&folder, TIERS[0], time, counts)
+    }
+
+    /// Returns the folders of the summaries and of the counts.
+    fn folders(&self) -> [PathBuf; 2] {
+        [self.folder.clone(), self.folder.join(COUNTS_FOLDER)]
     }
 
     /// Keeps the samples of the minute that was just appended, for its step of 15 minutes. The
@@ -89,13 +108,21 @@ impl Store {
     }
 
     /// Writes a step of [`FINE_TIER`], and removes the expired ones.
-    pub(crate) fn append_fine(&self, time: u64, series: &[(u64, Summary)]) -> io::Result<()> {
-        for name in segment::list(&self.folder, FINE_TIER)? {
-            if name.times(FINE_TIER).end + FINE_SPAN < time {
-                fs::remove_file(name.path)?;
+    pub(crate) fn append_fine(
+        &self,
+        time: u64,
+        series: &[(u64, Summary)],
+        counts: &[(u64, PingCounts)],
+    ) -> io::Result<()> {
+        for folder in self.folders() {
+            for name in segment::list(&folder, FINE_TIER)? {
+                if name.times(FINE_TIER).end + FINE_SPAN < time {
+                    fs::remove_file(name.path)?;
+                }
             }
         }
-        self.write(FINE_TIER, time, series)
+        self.write(FINE_TIER, time, series)?;
+        write_step(&self.folder.join(COUNTS_FOLDER), FINE_TIER, time, counts)
     }
 
     /// Returns the damaged files that it has met since the last call.
@@ -119,22 +146,7 @@ impl Store {
 
     /// Returns the step of a tier at `time`, from the steps of the finer one.
     fn merge(&mut self, finer: Tier, tier: Tier, time: u64) -> io::Result<Vec<(u64, Summary)>> {
-        let times = time..time + tier.step;
-        let mut steps = HashMap::new();
-        segment::visit(&self.folder, finer, &times, &mut self.damaged, |segment| {
-            let keys = segment.keys();
-            let rows = segment
-                .steps(&times)
-                .map(|step| (step, segment.read(step, 0, &keys)));
-            steps.extend(rows.filter(|(_, row)| !row.is_empty()));
-        })?;
-        let mut parts: HashMap<u64, Vec<_>> = HashMap::new();
-        for (key, summary) in steps.into_values().flatten() {
-            parts
-                .entry(key)
-                .or_default()
-                .push((summary, finer.step as f64 / tier.step as f64));
-        }
+        let parts = parts_of_step(&self.folder, finer, tier, time, &mut self.damaged)?;
         Ok(parts
             .into_iter()
             .map(|(key, parts)| {
@@ -156,29 +168,19 @@ impl Store {
     /// # Errors
     /// If the disk fails.
     pub fn write(&self, tier: Tier, time: u64, series: &[(u64, Summary)]) -> io::Result<()> {
-        if series.is_empty() {
-            return Ok(());
-        }
-        let names = segment::list(&self.folder, tier)?;
-        let current = names.iter().rfind(|name| name.first <= time);
-        let current = current.filter(|name| name.times(tier).contains(&time));
-        if let Some(segment) = current.and_then(|name| name.open(tier, true))
-            && segment.write(time, series)?
-        {
-            return Ok(());
-        }
-        Segment::create(&self.folder, tier, time, series.len())?
-            .write(time, series)
-            .map(drop)
+        write_step(&self.folder, tier, time, series)
     }
 
     /// Removes the oldest segments. Age is measured in recorded steps, so a wrong clock removes nothing. Segments after `now` have an
     /// allowance of their own: if the clock was ahead for days, they must not displace the present.
     fn prune(&mut self, now: u64) -> io::Result<()> {
-        let mut tiers = Vec::new();
-        for tier in TIERS {
+        let (folders, mut tiers) = (self.folders(), Vec::new());
+        for (folder, tier) in folders
+            .iter()
+            .flat_map(|folder| TIERS.map(|tier| (folder, tier)))
+        {
             let (mut kept, mut seconds) = (Vec::new(), [0; 2]);
-            for name in segment::list(&self.folder, tier)?.into_iter().rev() {
+            for name in segment::list(folder, tier)?.into_iter().rev() {
                 let seconds = &mut seconds[usize::from(name.first > now)];
                 if *seconds >= tier.days * 86_400 {
                     fs::remove_file(&name.path)?;
@@ -205,4 +207,62 @@ impl Store {
         }
         Ok(())
     }
+}
+
+/// Returns the steps that have ended between the `last` minute and the one at `time`, the finest
+/// first: the tier that each is merged from, its own tier, and its start.
+fn ended_steps(last: Option<u64>, time: u64) -> impl Iterator<Item = (Tier, Tier, u64)> {
+    TIERS.array_windows().filter_map(move |&[finer, tier]| {
+        let start = tier.floor(last?);
+        (start != tier.floor(time)).then_some((finer, tier, start))
+    })
+}
+
+/// Returns the finer records within the step of a tier at `time`, by key, each with its fraction of the step.
+fn parts_of_step<R: Record>(
+    folder: &Path,
+    finer: Tier,
+    tier: Tier,
+    time: u64,
+    damaged: &mut DamagedFiles,
+) -> io::Result<HashMap<u64, Vec<(R, f64)>>> {
+    let times = time..time + tier.step;
+    let mut steps = HashMap::new();
+    segment::visit(folder, finer, &times, damaged, |segment| {
+        let keys = segment.keys();
+        let rows = segment
+            .steps(&times)
+            .map(|step| (step, segment.read::<R>(step, 0, &keys)));
+        steps.extend(rows.filter(|(_, row)| !row.is_empty()));
+    })?;
+    let mut parts: HashMap<u64, Vec<_>> = HashMap::new();
+    for (key, record) in steps.into_values().flatten() {
+        parts
+            .entry(key)
+            .or_default()
+            .push((record, finer.step as f64 / tier.step as f64));
+    }
+    Ok(parts)
+}
+
+fn write_step<R: Record>(
+    folder: &Path,
+    tier: Tier,
+    time: u64,
+    series: &[(u64, R)],
+) -> io::Result<()> {
+    if series.is_empty() {
+        return Ok(());
+    }
+    let names = segment::list(folder, tier)?;
+    let current = names.iter().rfind(|name| name.first <= time);
+    let current = current.filter(|name| name.times(tier).contains(&time));
+    if let Some(segment) = current.and_then(|name| name.open(tier, true))
+        && segment.write(time, series)?
+    {
+        return Ok(());
+    }
+    Segment::create(folder, tier, time, series.len())?
+        .write(time, series)
+        .map(drop)
 }

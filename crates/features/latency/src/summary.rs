@@ -1,5 +1,7 @@
 //! Delay, loss and availability of a series during one step, and their twelve bytes on disk.
 
+use crate::segment::Record;
+
 /// The percentiles of round-trip times that are kept.
 pub const PERCENTILES: [u8; 5] = [5, 25, 50, 75, 95];
 
@@ -13,9 +15,9 @@ pub(crate) const RECORD: usize = 12;
 
 /// The bits of a round-trip time, of loss and downtime, of the observed time, and of the checksum.
 const RTT_BITS: u32 = 10;
-const RATIO_BITS: u32 = 12;
-const OBSERVED_BITS: u32 = 10;
-const CHECK_BITS: u32 = 11;
+pub(crate) const RATIO_BITS: u32 = 12;
+pub(crate) const OBSERVED_BITS: u32 = 10;
+pub(crate) const CHECK_BITS: u32 = 11;
 
 /// Round-trip times are logarithms from 1 µs, with so many steps for each doubling: right to 0.8 %, up to 4.8 s.
 const RTT_STEPS: f64 = 46.0;
@@ -81,9 +83,14 @@ impl Summary {
             is_maintenance: parts.iter().any(|(part, _)| part.is_maintenance),
         }
     }
+}
 
-    /// Returns its record. The checksum covers the series and the time, so a record in the wrong place is refused, too.
-    pub(crate) fn encode(&self, key: u64, time: u64) -> [u8; RECORD] {
+impl Record for Summary {
+    fn merge(parts: &[(Self, f64)]) -> Self {
+        Self::merge(parts)
+    }
+
+    fn encode(&self, key: u64, time: u64) -> [u8; RECORD] {
         let mut word = 0_u128;
         let mut push = |value: f64, bits: u32| {
             word = word << bits | (value.round() as u128).min((1 << bits) - 1);
@@ -109,8 +116,7 @@ impl Summary {
         std::array::from_fn(|at| word.to_le_bytes()[at])
     }
 
-    /// Reads a record; `None` if it was never written, or is damaged.
-    pub(crate) fn decode(record: &[u8; RECORD], key: u64, time: u64) -> Option<Self> {
+    fn decode(record: &[u8; RECORD], key: u64, time: u64) -> Option<Self> {
         let mut bytes = [0; 16];
         bytes[..RECORD].copy_from_slice(record);
         let record = u128::from_le_bytes(bytes);
@@ -142,11 +148,11 @@ impl Summary {
     }
 }
 
-fn most(bits: u32) -> f64 {
+pub(crate) fn most(bits: u32) -> f64 {
     f64::from((1 << bits) - 1)
 }
 
-fn checksum(word: u128, key: u64, time: u64) -> u128 {
+pub(crate) fn checksum(word: u128, key: u64, time: u64) -> u128 {
     let mut bytes = [0; 32];
     bytes[..16].copy_from_slice(&word.to_le_bytes());
     bytes[16..24].copy_from_slice(&key.to_le_bytes());

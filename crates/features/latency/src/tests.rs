@@ -9,7 +9,8 @@ use std::{
 use crate::{
     DamagedFiles, HostState, Point, SERIES_SIZE, Samples, Store, Summary, TIERS, Tier,
     rank::{Order, rank},
-    read, segment,
+    read,
+    segment::{self, Record as _},
     summary::RECORD,
 };
 

@@ -10,7 +10,10 @@ use heartprobe_os::threads;
 use heartprobe_web::api::selection::{TargetMatcher, check_work, find_group};
 
 use super::{LatencyQuery, shard::Shard};
-use crate::board::{LatencyBoard, Series};
+use crate::{
+    PingEndpoints,
+    board::{LatencyBoard, Series},
+};
 
 /// A host, a group or a zone.
 #[derive(Debug, Default)]
@@ -199,6 +202,24 @@ impl Subject {
                 .collect(),
             ..Self::default()
         }
+    }
+
+    /// Returns from where to where its pings go.
+    pub fn endpoints(&self, live: &Live) -> PingEndpoints {
+        if let Some(id) = &self.host {
+            let fleet = live.fleet.load_full();
+            let target = fleet.find(id).and_then(|index| fleet.target(index));
+            return PingEndpoints::of_targets(&fleet, target.as_slice());
+        }
+        let settings = live.incidents.settings.load_full();
+        let levels = settings.topology.iter().map(String::as_str);
+        let mut scope: Vec<_> = levels
+            .chain(["group"])
+            .filter_map(|level| Some((level, self.labels.get(level)?.as_str())))
+            .collect();
+        // `group` can be a level of the topology.
+        scope.truncate(self.labels.len());
+        PingEndpoints::of_scope(live, &scope)
     }
 
     /// Returns whether an incident has members in it. Of a large one, which names only its first members, the scope decides.

@@ -21,6 +21,13 @@ pub(super) struct Change {
     state: State,
 }
 
+impl Change {
+    /// Returns whether the host is dead or cut off.
+    pub fn is_unreachable(self) -> bool {
+        self.state == State::Dead
+    }
+}
+
 impl From<Verdict> for Change {
     fn from(verdict: Verdict) -> Self {
         let is_cut_off = verdict.state() == State::Unknown

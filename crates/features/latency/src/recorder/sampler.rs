@@ -23,12 +23,12 @@ use super::{
     scopes::{Measure, pinged_zones, scopes_of},
 };
 use crate::{
-    HostState, Samples, Summary,
+    HostState, PingCounts, Samples, Summary,
     board::{LatencyBoard, Series},
     outline::Outline,
 };
 
-/// Groups and zones have metrics up to this number, the coarsest first.
+/// Groups and zones have metrics and counts of pings up to this number, the coarsest first.
 const MAX_EXPOSED: usize = 2_000;
 
 /// What is known of one host.
@@ -185,6 +185,8 @@ impl Sampler {
             // The first sample after a window still has pings from within it.
             let is_excused =
                 state == HostState::Maintenance || self.last_maintenance.contains_key(&host);
+            let has_reach = matches!(state, HostState::Up | HostState::Down)
+                && snapshot.fleet.class_of(target).pinged;
             let shared = self.scopes[cursor.scopes as usize].iter();
             let shared = shared.map(|&(series, counts)| (series, counts && !is_excused));
             let own = self.host_series.get(&host).map(|&series| (series, true));
@@ -192,6 +194,9 @@ impl Sampler {
                 let samples = &mut self.series[series as usize].samples;
                 if is_measured {
                     samples.add(state, rtt, pings);
+                    if has_reach {
+                        samples.note_reach(latest.is_unreachable());
+                    }
                 } else {
                     samples.add(state, None, [0; 2]);
                 }
@@ -296,6 +301,15 @@ impl Sampler {
         self.series
             .iter()
             .filter_map(|series| Some((series.key, series.samples.few_rtts()?)))
+            .collect()
+    }
+
+    /// Returns this minute's pings of groups and zones. `sampled` is as for [`Self::take`].
+    pub fn counts(&self, sampled: f64) -> Vec<(u64, PingCounts)> {
+        let exposed = self.exposed.iter();
+        exposed
+            .map(|&(_, number)| &self.series[number as usize])
+            .filter_map(|series| Some((series.key, series.samples.counts(sampled)?)))
             .collect()
     }
 

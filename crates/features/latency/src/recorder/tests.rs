@@ -203,3 +203,35 @@ fn window_of_a_host_or_its_parent_is_neither_up_nor_down() {
         assert_eq!(trial.seconds(), [[60, down]; 2]);
     }
 }
+
+#[test]
+fn pings_are_counted_exactly_and_zombies_are_reachable() {
+    let minute = |state, cause: &Cause| {
+        let mut trial = Trial::new();
+        trial.set(HOST, state, cause);
+        for second in 1..=60 {
+            trial.now += 1_000;
+            let states = &trial.live.observed.target_states;
+            // The switch loses every fourth ping.
+            let is_lost = second % 4 == 0;
+            states.record_loss(SWITCH, is_lost.into(), !is_lost, Class::default().loss);
+            if state == State::Zombie {
+                states.record_loss(HOST, 0, true, Class::default().loss);
+            }
+            if second % 5 == 0 {
+                trial.sampler.sample(&trial.live, trial.now);
+            }
+        }
+        let [(key, counts)] = trial.sampler.counts(1.0)[..] else {
+            panic!("only the group has counts");
+        };
+        assert_eq!(key, Series::group("web").key());
+        let summaries = trial.sampler.take(1.0);
+        let (_, summary) = summaries.iter().find(|series| series.0 == key).unwrap();
+        assert_eq!(summary.loss, Some(counts.lost as f64 / counts.sent as f64));
+        (counts.sent, counts.lost, counts.unreachable, summary.down)
+    };
+    let failure = Cause::FailureReported("app".into());
+    assert_eq!(minute(State::Zombie, &failure), (120, 15, 0.0, 0.5));
+    assert_eq!(minute(State::Dead, &Cause::Missed(4)), (60, 15, 0.5, 0.5));
+}
