@@ -16,8 +16,8 @@ const AXE: &str = "../target/tools/axe/node_modules/axe-core/axe.min.js";
 
 /// Each view, with a text that it has when all is there.
 const VIEWS: [(&str, &str); 9] = [
-    ("", "target=test/198.19.0.9"),
-    ("incidents", "target=test/198.19.0.9"),
+    ("", "198.19.0.9 down since"),
+    ("incidents", "198.19.0.9"),
     ("services", "postgres"),
     ("jobs", "backup"),
     ("maintenance", "patches"),

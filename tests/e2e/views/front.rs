@@ -1,6 +1,11 @@
-//! The front screen during the outage of a site.
+//! The front screen: what comes first, and the outage of a site.
 
-use heartprobe_tests::{browser::Browser, daemon::Daemon, net::Net, require_root};
+use heartprobe_tests::{
+    browser::Browser,
+    daemon::{Daemon, reflect},
+    net::Net,
+    require_root,
+};
 use serde_json::json;
 
 use crate::views::page::assert_quiet;
@@ -15,6 +20,71 @@ groups:
 /// What Chromium reports with `TZ=:/etc/localtime`.
 const UNNAMED_ZONE: &str =
     "Intl.DateTimeFormat.prototype.resolvedOptions = () => ({ timeZone: 'Etc/Unknown' });";
+
+/// The service of web-5 never sends a heartbeat.
+const ZOMBIE: &str =
+    "defaults: {interval: 1s, timeout: 900ms, late_after: 900ms, incident_after: 1s}
+groups:
+- {name: web, services: [app], session_timeout: 1s, targets: [{name: web-5, address: 198.19.0.5}]}
+- {name: batch, targets: [198.19.4.0/28]}";
+
+/// Adds what actions have done to the monitor's answers, and takes the history of delay away.
+const OTHER_ANSWERS: &str = "
+    const send = fetch;
+    window.fetch = async (url, options) => {
+        const response = await send(url, options);
+        if (!/v1.(targets|summary|incidents|latency.fleet)/.test(url)) {
+            return response;
+        }
+        const [answer, now] = [await response.json(), new Date().toISOString()];
+        for (const host of answer.targets ?? [answer]) {
+            host.actions = [{ since: now, text: 'drained' }, { text: '<b>restart failed' }];
+        }
+        answer.incidents?.forEach((incident) => (incident.tried = { text: 'restarted twice', last: now }));
+        answer.graphs?.forEach((graph) => (graph.steps = []));
+        return Response.json({ ...answer, up_but_drained: { count: 3, targets: [{ group: 'batch', target: '198.19.4.1' }] } });
+    };";
+
+#[test]
+fn first_screen_says_what_is_broken() {
+    require_root!("chromium", "chromedriver");
+    let net = Net::new();
+    let _reflector = reflect(&net.fleet);
+    let daemon = Daemon::run(&net.monitor, ZOMBIE);
+    let browser = Browser::start(&net.monitor);
+    let shows = |selector: &str, pattern: &str| {
+        browser.until(&format!(
+            "/{pattern}/s.test(document.querySelector('{selector}')?.innerText)"
+        ));
+    };
+    let front = format!("http://{}/", Daemon::web());
+    browser.run_before_pages(OTHER_ANSWERS);
+    browser.emulate(1366, "light");
+    browser.open(&front);
+    shows("#headlines a", "^app on web-5$");
+    shows("#headlines", r"restarted twice, last at \d\d:\d\d");
+    shows(
+        "#drained",
+        "^3 hosts are up but drained: 198.19.4.1 and 2 more",
+    );
+    shows(
+        "#hosts tbody",
+        r"^zombie\s+drained since \d\d:\d\d\s+<b>restart failed\s+web-5.*198.19.4.14 batch\s+[\d.]+ %",
+    );
+    browser.until("document.querySelectorAll('#hosts .sparkline').length === 15 && !document.querySelector('#sites section')");
+
+    daemon.reload(&ZOMBIE.replace("/28", "/23"));
+    shows("#hosts", "^Not up.*web-5");
+    shows("#sites", "batch.*web.*No history yet");
+    let is_in_order = "const box = (selector) => document.querySelector(selector).getBoundingClientRect();
+        return [box('#hosts').bottom <= box('#sites').top, box('#hosts tbody tr').bottom < 768, box('#hosts td.why').width > 500,
+            !document.querySelector('#sites .plot')]";
+    assert_eq!(browser.run(is_in_order), json!([true, true, true, true]));
+
+    browser.open(&format!("{front}targets/web/web-5"));
+    shows("#page", "zombie since.*drained since.*Services.*Last pings");
+    assert_quiet(&browser);
+}
 
 #[test]
 fn dead_site_is_readable_on_a_phone() {

@@ -182,7 +182,7 @@ fn assert_zone_shows_only_itself(browser: &Browser<'_>) {
     // Two racks with their switches, and the router.
     shows("#counts", "1 dead66 up");
     shows("#headlines .more", "1 open elsewhere");
-    shows("#headlines a", &format!("target=db/{}", host(0, 2)));
+    shows("#headlines a", &host(0, 2));
     browser.until(&format!("{NAMES}.join() === 'ams r03,ams r00'"));
     assert_fits(browser);
     browser.click(".graphs a");

@@ -94,7 +94,7 @@ fn small_reroute_is_found_among_300_sites() {
         ));
         browser.until("document.querySelector('.sites .median').getBBox().height > 12");
         browser.write(".time-form input", &format!("{typed}\u{E007}"));
-        browser.until(&format!(r"/^s217(89|90)\S* ms, 0 % loss at .*{typed}/.test(document.querySelector('.site-figures').textContent)"));
+        browser.until(&format!(r"/^s217at .*{typed}whole graphdelay(89|90)\S* ms.*loss0 %0 %uptime100 %100 %$/.test(document.querySelector('.site-figures').textContent)"));
         browser.until("document.querySelectorAll('.sites .marker').length === 6");
         assert_fits(&browser);
         browser.click(".site-plot");
@@ -141,7 +141,8 @@ fn fleet_without_sites_shows_its_hosts_or_its_groups() {
     let config = |more| {
         format!("groups: [{{name: db, targets: [198.19.0.1]}}, {{name: web, targets: [{more}]}}]")
     };
-    let daemon = Daemon::run(&net.monitor, &config("198.19.1.1, 198.19.1.2"));
+    let (files, _) = record_past(&[("target=db/198.19.0.1".into(), [1; 2], 0.0)]);
+    let daemon = Daemon::run_in(files, &net.monitor, &config("198.19.1.1, 198.19.1.2"));
     until_outlined(&daemon, 3);
     let browser = Browser::start(&net.monitor);
     let front = format!("http://{}/", Daemon::web());
@@ -207,7 +208,7 @@ fn report_has_the_delay_and_loss_of_sites_and_their_incidents() {
     let since = open[0]["since"].as_str().unwrap();
     let hour = (since[11..13].parse::<u8>().unwrap() + 9) % 24;
     let began = format!("{hour:02}{} (", &since[13..16]);
-    for (path, text) in [("", "r01 lossy"), ("report", "Measured for")] {
+    for (path, text) in [("", "r01 lossy (critical)"), ("report", "Measured for")] {
         browser.open(&format!("http://{}/{path}", Daemon::web()));
         for text in [text, &began, "Times are in Asia/Tokyo"] {
             browser.until(&format!("document.body.innerText.includes('{text}')"));
@@ -254,7 +255,7 @@ fn hosts_without_a_site_are_in_the_row_of_their_group() {
     for (path, text) in [
         (
             "",
-            "by site.*cloud.*HTTP or TLS.*group net.*loss 16.*office",
+            "by site.*cloud.*HTTP or TLS.*group net.*loss.*16 %.*office",
         ),
         ("?label=site%3Dcloud", "of site=cloud .HTTP or TLS"),
         ("report", "site=cloud .HTTP or TLS"),

@@ -42,6 +42,7 @@ macro_rules! files {
 
 /// What `index.html` needs.
 const FILES: &[(&str, &str)] = files![
+    "action-notes.js",
     "address.js",
     "api.js",
     "banners.js",
@@ -91,6 +92,7 @@ const FILES: &[(&str, &str)] = files![
     "time-range.js",
     "time-zone.js",
     "timeline.js",
+    "uptime.js",
     "zones.js",
 ];
 

@@ -28,7 +28,7 @@ function row({ time, group, target, service, from, to, cause, facts, behind }) {
         const cells = [hosts, facts.kind === 'maintenance_ends' ? 'maintenance has ended' : 'maintenance begins', since({ since: time })];
         return element('tr', { title: cause }, ...cells.map((cell) => element('td', {}, cell)));
     }
-    const name = element('a', { href: addressOf({ group, target }) }, service ? `${target} ${service}` : target);
+    const name = element('a', { href: addressOf({ group, target }) }, service ? `${service} on ${target}` : target);
     const cells = [name, from === to ? 'traced' : to ? stateMark(stateAfter({ to, behind })) : 'removed', since({ since: time })];
     return element('tr', { title: cause }, ...cells.map((cell) => element('td', {}, cell)));
 }

@@ -1,5 +1,6 @@
 // The list of hosts: which, since when, why.
 
+import { actionNotes } from './action-notes.js';
 import { addressOf } from './address.js';
 import { ask } from './api.js';
 import { choice } from './choices.js';
@@ -8,6 +9,7 @@ import { pagingSentence } from './paging.js';
 import { withSlowness } from './slow.js';
 import { NOT_UP, hostMark, stateFilter, stateName } from './states.js';
 import { element, number, since, update } from './text.js';
+import { refreshUptimes, uptimeOf } from './uptime.js';
 
 /** How many are listed. */
 const LISTED = 200;
@@ -15,15 +17,22 @@ const LISTED = 200;
 /** Up to this many hosts are all listed at once: a /24 fits. */
 const SMALL = 256;
 
+/** The most hosts that a report lists. It also has those that were removed. */
+const MAX_REPORTED = 1_000;
+
 /** A view counts as a network only if more addresses than this, and most of all, have never answered. */
 const FEW = 5;
 
 /** How many rows a folded list has. */
-const FOLDED = { phone: 6, desktop: 12 };
+const FOLDED = { phone: 6, desktop: 8 };
+
+/** A list of all hosts is not folded up to this length, and else is folded to it. */
+const SHORT = 24;
 
 /** The view in which the reader has asked for all rows. */
 let unfolded = null;
 
+const [section, news, graphs] = ['#hosts', '#news', '#graphs'].map((selector) => document.querySelector(selector));
 const [title, head, rows, note, unfold] = ['h1', 'thead', 'tbody', 'p', '#unfold'].map((selector) => document.querySelector(`#hosts ${selector}`));
 
 /**
@@ -44,7 +53,7 @@ export async function askHosts({ group, label, state, text, maintenance, sort },
         limit: isSmall ? SMALL : LISTED,
         sparkline: SPARKLINE,
     });
-    return { ...page, isTrouble, isWhole };
+    return { ...page, isTrouble, isWhole, hasUptimes: isSmall && !(group || label) };
 }
 
 function isExactMatch({ target }, { text }) {
@@ -59,10 +68,32 @@ export async function findHost(view) {
 }
 
 /** The rows of an outage are all alike, and would push the rest of the page out of reach. */
-function rowLimit({ isTrouble, isWhole }, view) {
+function rowLimit({ isTrouble, isWhole, targets }, view) {
     const isPhone = matchMedia('(max-width: 800px)').matches;
-    const isFolded = (isTrouble || (isWhole && isPhone)) && !view.isWall && view !== unfolded;
-    return isFolded ? FOLDED[isPhone ? 'phone' : 'desktop'] : Infinity;
+    const isLong = isTrouble || (isWhole && targets.length > SHORT);
+    if (!isLong || view.isWall || view === unfolded) {
+        return Infinity;
+    }
+    return isPhone ? FOLDED.phone : isTrouble ? FOLDED.desktop : SHORT;
+}
+
+/**
+ * Puts the list before the graphs, unless they are what the reader came for: on a wall, or in a
+ * group or zone in which no host is down.
+ */
+function placeList({ isTrouble, isWhole, targets }, { group, label, isWall }) {
+    const isHealthyPart = (group || label) && (isTrouble || isWhole) && !targets.some(isDown);
+    const previous = isWall || isHealthyPart ? graphs : news;
+    if (section.previousElementSibling !== previous) {
+        previous.after(section);
+    }
+}
+
+/** Fills the column of uptimes. The rest of a row keeps its focus and its selected text. */
+function showUptimes() {
+    for (const cell of rows.querySelectorAll('.uptime')) {
+        cell.textContent = uptimeOf(cell.dataset);
+    }
 }
 
 function isDown({ state, maintenance }) {
@@ -73,7 +104,7 @@ function isDown({ state, maintenance }) {
 function sortByUrgency(targets) {
     const isEmpty = ({ pings, behind, address, target }) => pings?.answered === 0 && !behind && address?.includes(target);
     const isNetwork = targets.filter(isEmpty).length > Math.max(FEW, targets.length / 2);
-    const rank = (target) => (isNetwork && isEmpty(target) ? 3 : isDown(target) ? 0 : target.lossy || target.slow ? 1 : 2);
+    const rank = (target) => (isNetwork && isEmpty(target) ? 3 : isDown(target) ? 0 : target.lossy || target.slow || target.actions?.length ? 1 : 2);
     targets.sort((one, other) => rank(one) - rank(other) || one.behind - other.behind);
 }
 
@@ -85,6 +116,7 @@ export function showHosts(page, view, incidents) {
     } else if (view.text && !view.sort) {
         targets.sort((one, other) => isExactMatch(other, view) - isExactMatch(one, view));
     }
+    placeList(page, view);
     const shown = targets.slice(0, rowLimit(page, view));
     unfold.hidden = shown.length === targets.length;
     unfold.textContent = `Show ${number(targets.length - shown.length)} more`;
@@ -97,21 +129,27 @@ export function showHosts(page, view, incidents) {
     const all = isFiltered ? element('a', { href: addressOf({ isWall: view.isWall }) }, 'show all') : '';
     const services = view.text && targets.length === 0 ? [' ', element('a', { href: addressOf({ page: 'services', text: view.text }) }, 'search services')] : [];
     update(title, [[location.search + page.isTrouble + services.length, () => element('span', {}, heading(view, page.isTrouble), ' ', all, ...services)]]);
-    update(head, [[location.search, () => headers(view)]]);
+    update(head, [[location.search + page.hasUptimes, () => headers(view, page.hasUptimes)]]);
     head.parentElement.hidden = page.targets.length === 0;
-    const signature = ({ group, target, state, behind, since, cause, flapping, lossy, loss, maintenance, paging, rtt_seconds: rtt }) =>
-        [rtt === null && loss === null, group, target, state, behind, since, cause, flapping, lossy && loss, maintenance, JSON.stringify(paging), location].join();
-    showMeasuredRows(rows, shown, signature, (target) => row(target, view));
+    const signature = ({ group, target, state, behind, since, cause, flapping, lossy, loss, maintenance, paging, actions, rtt_seconds: rtt }) =>
+        [rtt === null && loss === null, group, target, state, behind, since, cause, flapping, lossy && loss, maintenance, JSON.stringify([paging, actions]), page.hasUptimes, location].join();
+    showMeasuredRows(rows, shown, signature, (target) => row(target, view, page.hasUptimes));
+    if (page.hasUptimes) {
+        showUptimes();
+        refreshUptimes(MAX_REPORTED, showUptimes);
+    }
+    title.hidden = page.isTrouble && !isFiltered && targets.length === 0;
     const none = isFiltered ? 'None.' : 'No host is down.';
     const more = page.next && unfold.hidden ? `These are the ${view.sort ? 'worst' : 'newest'} ${number(LISTED)}. A group, a state or a search shows others.` : '';
     note.textContent = page.targets.length === 0 || (page.isWhole && !isFiltered && !page.targets.some(isDown)) ? none : more;
 }
 
 /** A click on a figure's title sorts by it, and a second click undoes that. */
-function headers(view) {
+function headers(view, hasUptimes) {
     const link = (sort, name) => choice(addressOf({ ...view, sort: sort === view.sort ? '' : sort }), name, sort === view.sort);
     const titles = ['State', 'Host', 'Since', 'Why'].map((name) => element('th', { scope: 'col' }, name));
-    return element('tr', {}, ...titles, ...measureHeaders(link));
+    const uptime = element('th', { scope: 'col', className: 'uptime', title: 'Of the time that was observed in the last 24 hours' }, 'Uptime');
+    return element('tr', {}, ...titles.toSpliced(2, 0, hasUptimes ? uptime : null), ...measureHeaders(link));
 }
 
 function heading({ group, label, state, text, maintenance, sort }, isTrouble) {
@@ -120,20 +158,25 @@ function heading({ group, label, state, text, maintenance, sort }, isTrouble) {
     return [...parts, MEASURES[sort] && `by ${MEASURES[sort][0]}, worst first`].filter(Boolean).join(' ');
 }
 
-function row(target, view) {
+function row(target, view, hasUptime) {
     const { group, cause, flapping, lossy, loss, maintenance } = target;
     const name = element('a', { href: addressOf({ group, target: target.target }) }, target.target);
     const inGroup = element('a', { className: 'group', href: addressOf({ ...view, group }) }, group);
     const why = [cause, lossy && `loses ${Math.round(100 * loss)} % of pings`, flapping && 'flapping', maintenance && `in maintenance: ${maintenance}`]
         .filter(Boolean).join('; ');
+    const uptime = element('td', { className: 'uptime' });
+    Object.assign(uptime.dataset, { group, target: target.target });
+    // A silent host has no figures, and those of a zombie say nothing about its fault.
+    const hasFigures = target.state !== 'zombie' && !(target.rtt_seconds === null && loss === null);
+    const isHealthy = target.state === 'up' && !(target.slow || lossy || flapping);
     return element(
         'tr',
-        { className: maintenance === null || view.maintenance ? '' : 'maintenance' },
-        element('td', {}, hostMark(target)),
+        { className: maintenance === null ? (isHealthy ? 'healthy' : '') : view.maintenance ? '' : 'maintenance' },
+        element('td', { className: 'status' }, hostMark(target), ...actionNotes(target)),
         element('th', { scope: 'row' }, name, ' ', view.group ? '' : inGroup),
-        element('td', {}, since(target.slow ?? target)),
-        // A silent host has no figures, and a long explanation.
-        element('td', { className: 'why', colSpan: target.rtt_seconds === null && loss === null ? 4 : 1 }, why, ...(target.paging && maintenance === null ? ['. ', pagingSentence(target.paging)] : [])),
+        hasUptime ? uptime : null,
+        element('td', { className: 'since' }, since(target.slow ?? target)),
+        element('td', { className: 'why', colSpan: hasFigures ? 1 : 4 }, why, ...(target.paging && maintenance === null ? ['. ', pagingSentence(target.paging)] : [])),
         ...measureCells(target),
     );
 }

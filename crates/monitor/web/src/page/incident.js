@@ -4,7 +4,7 @@ import { addressOf, selectorOf } from './address.js';
 import { ask } from './api.js';
 import { maintenanceCommand } from './command.js';
 import { askGraph, graphSection } from './incident-graph.js';
-import { incidentLink, severityMark, symptom } from './incidents.js';
+import { incidentLink, severityMark, subjectOf, symptom } from './incidents.js';
 import { smokeSignature } from './smoke.js';
 import { shownState, stateMark } from './states.js';
 import { list, table } from './table.js';
@@ -31,7 +31,7 @@ export async function load(view, _fleet, monitor) {
 export function show({ incident, smoke }) {
     const { members, timeline, ...report } = incident;
     showParts(page, [
-        [incident.scope, () => element('h1', {}, incident.scope)],
+        [incident.scope, () => element('h1', {}, subjectOf(incident))],
         [report, () => element('p', { className: 'verdict' }, severityMark(incident), ': ', symptom(incident))],
         [report, () => list(facts(incident))],
         [smokeSignature(smoke), () => graphSection(smoke, Math.min(1000, page.clientWidth))],

@@ -4,7 +4,7 @@ import { addressOf } from './address.js';
 import { ask } from './api.js';
 import { table } from './table.js';
 import { duration, element, number, showParts, since, update } from './text.js';
-import { summaryIn } from './time-zone.js';
+import { clockTime, summaryIn } from './time-zone.js';
 
 /** How many new incidents have a headline, and how many older ones follow them. */
 const HEADLINES = { new: 10, older: 3 };
@@ -21,7 +21,8 @@ const [headlines, page] = ['#headlines', '#page'].map((selector) => document.que
 
 /** @typedef {{ id: string, kind: string, scope: string, severity: string, affected: number, peak: number, total: number, cause: string,
  *     withdrawn: number,
- *     measurement: ?string, summary: string, labels: Record<string, string>, since: string, until: ?string, ended: ?string }} Incident */
+ *     measurement: ?string, summary: string, labels: Record<string, string>, since: string, until: ?string, ended: ?string,
+ *     subject?: string, lasting_summary?: string, tried?: { text: string, last: string } }} Incident */
 
 /**
  * Returns a mark with the severity of an incident, or that it is over.
@@ -40,25 +41,36 @@ export function severityMark({ severity, until, ended, withdrawn, continued, end
 }
 
 /**
- * Returns the monitor's sentence without the scope, which the page shows beside it.
+ * Returns what an incident is about, such as `app on web-5`, `web-5` or `rack=r7`.
+ * @param {{ scope: string, subject?: string }} incident A reference to an incident has only its scope.
+ * @returns {string}
+ */
+export function subjectOf({ scope, subject }) {
+    const [, kind, path] = scope.match(/^(target|service)=[^/]*\/(.+)/s) ?? [];
+    const end = path?.lastIndexOf('/');
+    return subject || (kind === 'service' ? `${path.slice(end + 1)} on ${path.slice(0, end)}` : path ?? scope);
+}
+
+/**
+ * Returns what is wrong, without the subject, which the page shows beside it.
  * @param {Incident} incident
  * @param {string} [timeZone] By default the browser's.
  * @returns {string}
  */
 export function symptom(incident, timeZone) {
-    const [{ scope, tally }, summary] = [incident, summaryIn(incident, timeZone)];
-    const text = summary.startsWith(scope) ? summary.slice(scope.length).replace(/^:? /, '') : summary;
-    // The total held only when the alert was sent.
-    return tally && text.endsWith(tally) ? text.slice(0, -tally.length).replace(/[,;] $/, '') : text;
+    // The total at the end of `summary` held only when the alert was sent.
+    const summary = summaryIn({ ...incident, summary: incident.lasting_summary ?? incident.summary }, timeZone);
+    const shown = [incident.scope, subjectOf(incident)].find((name) => summary.startsWith(name));
+    return shown ? summary.slice(shown.length).replace(/^:? /, '') : summary;
 }
 
 /**
  * Returns a link to the page of an incident.
- * @param {{ id: string, scope: string }} incident
+ * @param {{ id: string, scope: string, subject?: string }} incident
  * @returns {HTMLElement}
  */
-export function incidentLink({ id, scope }) {
-    return element('a', { href: addressOf({ incident: id }) }, scope);
+export function incidentLink(incident) {
+    return element('a', { href: addressOf({ incident: incident.id }), title: incident.scope }, subjectOf(incident));
 }
 
 /**
@@ -75,9 +87,10 @@ export function askHeadlines({ group }) {
  * @param {{ incidents: Incident[], new_incidents: number, elsewhere: number }} answer
  */
 export function showHeadlines({ incidents, new_incidents: newCount, elsewhere }) {
+    const attempts = ({ tried }) => (tried ? [' ', element('span', { className: 'action' }, `${tried.text}, last at ${clockTime(tried.last)}`)] : []);
     const item = (className) => (incident) => [
-        [incident.id, incident.affected, incident.summary, className].join(),
-        () => element('li', { className }, severityMark(incident), element('span', {}, incidentLink(incident), ' ', symptom(incident)), since(incident)),
+        [incident.id, incident.affected, incident.summary, incident.tried?.text, incident.tried?.last, className].join(),
+        () => element('li', { className }, severityMark(incident), element('span', {}, incidentLink(incident), ' ', symptom(incident), ...attempts(incident)), since(incident)),
     ];
     const items = [
         ...incidents.slice(0, Math.min(newCount, HEADLINES.new)).map(item('')),

@@ -1,5 +1,6 @@
 // The view of the fleet: its map, who is not up, what they have in common, and what has changed.
 
+import { showDrained } from './action-notes.js';
 import { addressOf } from './address.js';
 import { askChanges, showChanges } from './changes.js';
 import { askCommon, showCommon } from './common.js';
@@ -59,6 +60,7 @@ export function show([hosts, common, changes, incidents, zones, smoke, grid, del
     const width = counts.parentElement.clientWidth;
     drawPart('the heading', () => showPlace(view, zone));
     drawPart('the incidents', () => showHeadlines(incidentsIn(answerOf(incidents), zone, report?.incidents ?? [])));
+    showDrained(!(view.group || view.label));
     drawPart('the map', () => {
         showArrangements(view);
         known = answerOf(zones) && isByZone(view) ? { zones: zones.value, key: zonesKey(view) } : null;

@@ -1,5 +1,6 @@
 // The view of services: each name on how many hosts it is up, and which are not up, since when and why.
 
+import { actionNotes } from './action-notes.js';
 import { addressOf } from './address.js';
 import { ask } from './api.js';
 import { showCounts } from './counts.js';
@@ -31,7 +32,7 @@ export function show([{ services, next }, names], view) {
     const listed = view.state || (view.text ? 'Found' : view.service ? 'Hosts' : 'Not up');
     const none = isFiltered ? 'None.' : names.services.length === 0 ? 'No service sends heartbeats to this monitor.' : 'No service is down.';
     const more = next ? `These are the ${view.service ? 'first' : 'newest'} ${number(LISTED)}.` : '';
-    const rows = () => services.map((service) => [stateMark(service.state), name(service, view), host(service, view), since(service), why(service)]);
+    const rows = () => services.map((service) => [element('span', {}, stateMark(service.state), ...actionNotes(service)), name(service, view), host(service, view), since(service), why(service)]);
     const summaries = view.state ? [] : names.services;
     const byName = names.next ? `By name, the first ${number(LISTED)}` : view.service ? 'On all its hosts' : 'By name';
     showParts(page, [

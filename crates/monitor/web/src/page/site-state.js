@@ -1,5 +1,6 @@
 // What is wrong now in a row of the front screen. Its graph is up to a minute behind.
 
+import { subjectOf } from './incidents.js';
 import { SHOWN_NOT_UP, shownState } from './states.js';
 import { number } from './text.js';
 
@@ -26,8 +27,8 @@ export function stateOfRow(graph, present) {
         outage.push(['critical', graph.target ? 'not up' : `${number(notUp - down)}${down > 0 ? ' more' : ''} not up`]);
     }
     const symptoms = symptomsOf(graph, present.incidents);
-    const more = symptoms.length > LISTED ? [`${number(symptoms.length - LISTED)} more`] : [];
-    return { isDead: 2 * down > total, faults: [...outage, ...[...symptoms.slice(0, LISTED), ...more].map((text) => ['overloaded', text])] };
+    const more = symptoms.length > LISTED ? [['overloaded', `${number(symptoms.length - LISTED)} more`]] : [];
+    return { isDead: 2 * down > total, faults: [...outage, ...symptoms.slice(0, LISTED), ...more] };
 }
 
 /**
@@ -49,15 +50,21 @@ function countHosts({ zone: [site], group, target }, { zones, groups, hosts }) {
 }
 
 /**
- * Returns texts such as `r01 lossy`, or only `lossy` if the incident is that of the whole row.
+ * Returns colours and texts such as `r01 lossy`, or only `lossy` if the incident is that of the
+ * whole row. Those that page come first, in the colour of their headline.
  * @param {import('./smoke-grid.js').Graph} graph
  * @param {Present['incidents']} incidents
- * @returns {string[]}
+ * @returns {string[][]}
  */
 function symptomsOf({ zone: [site], group, target }, incidents) {
     const [name, value] = site ?? (target ? ['target', `${group}/${target}`] : ['group', group]);
     const whole = `${name}=${value}`;
     return incidents
         .filter(({ kind, until, scope, labels }) => kind in SYMPTOMS && !until && (scope === whole || labels[name] === value))
-        .map(({ kind, scope }) => (scope === whole ? SYMPTOMS[kind] : `${scope.split('=').at(-1)} ${SYMPTOMS[kind]}`));
+        .sort((one, other) => Number(other.severity === 'critical') - Number(one.severity === 'critical'))
+        .map((incident) => {
+            const symptom = SYMPTOMS[incident.kind];
+            const text = incident.scope === whole ? symptom : `${subjectOf(incident).split('=').at(-1)} ${symptom}`;
+            return incident.severity === 'critical' ? ['dead', `${text} (critical)`] : ['overloaded', text];
+        });
 }

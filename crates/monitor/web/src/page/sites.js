@@ -5,13 +5,14 @@ import { choice, withParameters } from './choices.js';
 import { drawPart } from './failures.js';
 import { lossText } from './measures.js';
 import { stateOfRow } from './site-state.js';
-import { askHistory, fitted, historyParameters } from './smoke.js';
+import { askHistory, fitted, historyParameters, isRangeChosen, noGraphNote } from './smoke.js';
 import { gridSignature, pages } from './smoke-grid.js';
-import { recordedMillis, smallPlot } from './smoke-plot.js';
+import { hasMeasurements, recordedMillis, smallPlot } from './smoke-plot.js';
 import { stateMark } from './states.js';
 import { element, number, update } from './text.js';
 import { markedTime, rangeChoices } from './time-range.js';
 import { wallTime } from './time-zone.js';
+import { uptimeText } from './uptime.js';
 import { selectorOfZone } from './zones.js';
 
 /** @typedef {import('./smoke-grid.js').Graph} Graph */
@@ -72,7 +73,7 @@ function draw(present) {
     if (pending && !answer) {
         return;
     }
-    const isShown = answer && answer.report?.recorded !== false;
+    const isShown = answer && answer.report?.recorded !== false && !isTooEarly(answer);
     update(parent, isShown ? [[gridSignature(answer), () => section(answer)]] : []);
     if (!answer?.report) {
         return;
@@ -89,6 +90,15 @@ function draw(present) {
         const width = link.clientWidth;
         update(link, width > 0 ? [[width, () => smallPlot({ ...report, steps: graphs[at].steps }, width)]] : []);
     });
+}
+
+/**
+ * Returns whether the rows are hosts that have no history yet. Their list shows the recent pings.
+ * @param {Answer} answer
+ * @returns {boolean}
+ */
+function isTooEarly({ report }) {
+    return !isRangeChosen() && Boolean(report?.graphs.every((graph) => graph.target && !hasMeasurements(graph)));
 }
 
 /**
@@ -116,7 +126,7 @@ function section({ parameters, report, problem }) {
     const head = element('div', { className: 'smoke-head' }, element('h2', {}, `Delay and loss${kind}`), rangeChoices(parameters));
     const notes = [
         problem && `No graphs: ${problem}.`,
-        report?.graphs.every(({ steps }) => steps.length === 0) && 'Nothing was recorded in this time. A step is added each minute.',
+        report && !report.graphs.some(hasMeasurements) && noGraphNote(),
         report && report.ranked < report.count && `Of ${number(report.count)}, only the ${number(report.ranked)} that were worst at the end of this time were ranked.`,
         report?.damage && `${report.damage}.`,
     ];
@@ -150,47 +160,64 @@ function foot(report, { order: chosen = 'troubled', skip = '0' }) {
 function row(graph, report) {
     const href = addressOfGraph(graph);
     const kind = graph.group && report.graphs.some(({ zone }) => zone.length > 0) ? 'group ' : '';
+    const name = [element('a', { href }, kind + nameOf(graph)), graph.requests ? element('span', {}, 'HTTP or TLS') : null, element('span', { className: 'faults' })];
+    const isDrawn = hasMeasurements(graph);
     return element(
         'li',
-        {},
-        element('div', { className: 'site-figures' }, element('a', { href }, kind + nameOf(graph)), element('span', { className: 'faults' }), moment(graph, report), overall(graph)),
-        element('a', { className: 'site-plot', href, ariaHidden: true, tabIndex: -1 }),
+        { className: isDrawn ? '' : 'undrawn' },
+        element('div', { className: 'site-figures' }, element('div', { className: 'site-name' }, ...name), isDrawn ? figures(graph, report) : null),
+        element('a', { className: 'site-plot', href, hidden: !isDrawn, ariaHidden: true, tabIndex: -1 }),
     );
 }
 
 /**
- * Returns the figures at the time that the reader has typed, or else those of the last step.
+ * Returns a table of delay, loss and uptime: at one moment, and in the whole graph.
  * @param {Graph} graph
  * @param {Report} report
  * @returns {HTMLElement}
+ */
+function figures(graph, report) {
+    const [one, all] = [moment(graph, report), overall(graph)];
+    /** @type {(scope: string, text: string) => HTMLElement} */
+    const header = (scope, text) => element('th', { scope }, text);
+    const rows = ['delay', 'loss', 'uptime'].map((name, at) =>
+        element('tr', {}, header('row', name), element('td', {}, one[at + 1] ?? '–'), element('td', {}, all[at + 1])));
+    return element('table', {}, element('tr', {}, element('td'), header('col', one[0]), header('col', all[0])), ...rows);
+}
+
+/**
+ * Returns the title and the figures of the time that the reader has typed, or else of the last step.
+ * @param {Graph} graph
+ * @param {Report} report
+ * @returns {string[]}
  */
 function moment({ steps }, { step_seconds: seconds, until }) {
     const marked = markedTime();
     const step = steps.findLast(({ time }) => !marked || (Date.parse(time) <= marked && marked < Date.parse(time) + 1e3 * seconds));
     if (!step) {
-        return element('span', {}, marked ? `nothing recorded at ${wallTime(marked).slice(-5)}` : 'nothing recorded');
+        return [`at ${wallTime(marked).slice(-5)}`];
     }
     const time = wallTime(Date.parse(step.time)).replace(wallTime(Date.parse(until)).slice(0, 11), '');
-    const delay = element('b', {}, step.rtt_seconds ? recordedMillis(step.rtt_seconds[2]) : step.maintenance && !step.down ? 'maintenance' : 'no reply');
-    // Loss leaves out the hosts that are down.
-    const down = step.down > 0 ? `, ${lossText(step.down)} down` : '';
-    return element('span', {}, delay, step.loss === null ? '' : `, ${lossText(step.loss)} loss`, down, ` ${seconds > 60 ? 'from' : 'at'} ${time}`);
+    return [
+        `${seconds > 60 ? 'from' : 'at'} ${time}`,
+        step.rtt_seconds ? recordedMillis(step.rtt_seconds[2]) : step.maintenance && !step.down ? 'maintenance' : 'no reply',
+        lossText(step.loss) || '–',
+        step.observed > 0 ? uptimeText(1 - step.down) : '–',
+    ];
 }
 
 /**
- * Returns the figures of the whole range.
+ * Returns the title and the figures of the whole range.
  * @param {Graph} graph
- * @returns {HTMLElement}
+ * @returns {string[]}
  */
-function overall({ steps, loss, down, requests }) {
+function overall({ steps, loss, down }) {
     const medians = steps.flatMap((step) => step.rtt_seconds?.[2] ?? []);
     const [low, high] = [Math.min, Math.max].map((end) => recordedMillis(end(...medians)));
-    return element(
-        'span',
-        { className: 'figures', title: 'The medians, the loss and the downtime in the whole range' },
-        steps.length > 0 ? element('span', {}, 'overall ', medians.length === 0 ? '' : low === high ? low : `${low.replace(' ms', '')} to ${high}`) : null,
-        loss >= 0.001 ? element('span', { className: 'state loss' }, `loss ${lossText(loss)}`) : null,
-        down > 0 ? element('span', { className: 'state down' }, `down ${lossText(down)}`) : null,
-        requests ? element('span', {}, 'HTTP or TLS') : null,
-    );
+    return [
+        'whole graph',
+        medians.length === 0 ? 'no reply' : low === high ? low : `${low.replace(' ms', '')} to ${high}`,
+        medians.length === 0 ? '–' : lossText(loss),
+        steps.some((step) => step.observed > 0) ? uptimeText(1 - down) : '–',
+    ];
 }

@@ -3,7 +3,7 @@
 import { addressOf, keepRange } from './address.js';
 import { choice, withParameters } from './choices.js';
 import { askHistory, fitted, historyParameters } from './smoke.js';
-import { percent, recordedMillis, smallPlot } from './smoke-plot.js';
+import { hasMeasurements, percent, recordedMillis, smallPlot } from './smoke-plot.js';
 import { element, number } from './text.js';
 import { selectorOfZone } from './zones.js';
 
@@ -62,7 +62,7 @@ export function gridSection(grid, width) {
         return section(note('No overview: no host of this group has a history of its own on this monitor.'));
     }
     // The choices stay, so that the reader can undo one that leads nowhere.
-    if (!report || !(parameters.of || parameters.skip || report.graphs.some((graph) => graph.steps.length > 0))) {
+    if (!report || !(parameters.of || parameters.skip || report.graphs.some(hasMeasurements))) {
         return element('div', { hidden: true });
     }
     const count = Math.max(1, Math.floor((width + GAP) / ((width < 2 * WIDTH.usual + GAP ? WIDTH.phone : WIDTH.usual) + GAP)));
@@ -85,7 +85,7 @@ function card(graph, report, width) {
     const href = keepRange(addressOf(target ? { group, target } : { label: selectorOfZone(zone) }));
     const name = target ?? zone.map(([, value]) => value).join(' ');
     const title = element('b', { title: target ? `${group}/${target}` : name }, name);
-    return element('li', {}, element('a', { href }, title, figures(graph), smallPlot({ ...report, steps }, width)));
+    return element('li', {}, element('a', { href }, title, figures(graph), hasMeasurements(graph) ? smallPlot({ ...report, steps }, width) : null));
 }
 
 /**

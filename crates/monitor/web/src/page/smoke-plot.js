@@ -54,13 +54,23 @@ const scale = ([top, bottom], [least, most]) => (value) => bottom - (bottom - to
 /** @typedef {{ since: number, until: number, left: number, width: number, x: (time: number) => number }} TimeAxis */
 
 /**
+ * Returns whether a graph would show anything.
+ * @param {{ steps: Step[] }} graph
+ * @returns {boolean}
+ */
+export function hasMeasurements({ steps }) {
+    return steps.some((step) => step.rtt_seconds || step.down > 0 || step.maintenance);
+}
+
+/**
  * Returns the graph with its legend. `zoom` gets the times that the reader drags across.
  * @param {{ scope: string, since: string, until: string, step_seconds: number, steps: Step[], incidents: object[] }} report
  * @param {number} width
  * @param {(since: Date, until: Date) => void} zoom
+ * @param {{ downName?: string, caption?: string }} [words] What the field `down` of the steps is called, and a text in place of their averages.
  * @returns {HTMLElement}
  */
-export function plot(report, width, zoom) {
+export function plot(report, width, zoom, { downName = 'down', caption } = {}) {
     const steps = columns(report, width);
     const [low, high] = rttScale(steps, false);
     // A single host is down or not, so its downtime needs no scale.
@@ -74,7 +84,7 @@ export function plot(report, width, zoom) {
     const axis = timeAxis(report, levels, width);
     const { x } = axis;
     const cursor = svg('rect', { class: 'cursor', y: RTT[0], height: LOSS[1] - RTT[0], width: 0 });
-    const overall = describeAll(steps);
+    const overall = caption ?? describeAll(steps);
     const drawn = svg(
         'svg',
         { class: 'plot', viewBox: `0 0 ${width} ${HEIGHT}`, role: 'group', 'aria-label': overall },
@@ -88,18 +98,18 @@ export function plot(report, width, zoom) {
     );
     const stepAt = (time) => steps.find((step) => step.from <= time && time < step.to);
     const marked = stepAt(markedTime());
-    const resting = marked ? describe(marked) : overall;
+    const resting = marked ? describe(marked, downName) : overall;
     const readout = element('p', { className: 'readout' }, resting);
     followPointer(drawn, axis, {
         show: (from, to) => {
             const step = stepAt(to);
-            readout.textContent = step ? describe(step) : resting;
+            readout.textContent = step ? describe(step, downName) : resting;
             cursor.setAttribute('x', x(to < from ? to : from));
             cursor.setAttribute('width', Number.isNaN(to) ? 0 : Math.max(1, Math.abs(x(to) - x(from))));
         },
         zoom,
     });
-    return element('div', {}, readout, drawn, legend(steps, report.incidents));
+    return element('div', {}, readout, drawn, legend(steps, report.incidents, downName));
 }
 
 /**
@@ -316,13 +326,14 @@ function followPointer(drawn, { since, until, left, width }, { show, zoom }) {
 
 /**
  * @param {Step & { from: number }} step
+ * @param {string} downName
  * @returns {string}
  */
-function describe({ from, rtt_seconds: rtt, loss, down, maintenance }) {
+function describe({ from, rtt_seconds: rtt, loss, down, maintenance }, downName) {
     const parts = [
         rtt ? `median ${recordedMillis(rtt[2])}, 90 % between ${millis(rtt[0])} and ${recordedMillis(rtt[4])}` : (!maintenance || down > 0) && 'no reply',
         loss !== null && `loss ${percent(loss)}`,
-        down > 0 && `down ${percent(down)}`,
+        down > 0 && `${downName} ${percent(down)}`,
         maintenance && 'maintenance',
     ];
     return `${DATE.format(from)}, ${CLOCK.format(from)}: ${parts.filter(Boolean).join(' · ')}`;
@@ -346,15 +357,16 @@ function describeAll(steps) {
 /**
  * @param {Step[]} steps
  * @param {object[]} incidents
+ * @param {string} downName
  * @returns {HTMLElement}
  */
-function legend(steps, incidents) {
+function legend(steps, incidents, downName) {
     const keys = [
         ['median', 'median'],
         ['inner', 'half of the replies'],
         ['outer', '90 %'],
         ['loss', 'loss'],
-        steps.some((step) => step.down > 0) && ['down', 'down'],
+        steps.some((step) => step.down > 0) && ['down', downName],
         steps.some((step) => step.maintenance) && ['in-maintenance', 'maintenance'],
     ];
     const key = ([className, text]) => element('span', { className: `state ${className}` }, text);

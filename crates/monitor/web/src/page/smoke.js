@@ -2,14 +2,14 @@
 
 import { go } from './address.js';
 import { Problem, ask } from './api.js';
-import { plot } from './smoke-plot.js';
+import { hasMeasurements, plot } from './smoke-plot.js';
 import { duration, element, number } from './text.js';
 import { rangeChoices, usualRange, withRange } from './time-range.js';
 
 const PERIODS = { 1: 'day', 30: 'month', 365: 'year' };
 
 /** A graph has room for at least so many steps. */
-const MIN_STEPS = 12;
+const MIN_STEPS = 4;
 
 /** A graph is loaded again after so many ms, or sooner if its steps are shorter. */
 const FRESH = 20_000;
@@ -64,6 +64,16 @@ export async function askHistory(path, all) {
     return answers.get(path);
 }
 
+/** @returns {boolean} Whether the reader has chosen the time of the graphs. */
+export function isRangeChosen() {
+    return /[?&](since|until)=/.test(location.search);
+}
+
+/** @returns {string} Why there is no graph. */
+export function noGraphNote() {
+    return isRangeChosen() ? 'Nothing was recorded in this time.' : 'No history yet. The graphs get a new point each minute.';
+}
+
 /**
  * Lets a report begin with the first step of its graphs, unless the reader has chosen a range. A
  * new monitor's few minutes would otherwise be a sliver.
@@ -75,8 +85,7 @@ export async function askHistory(path, all) {
 export function fitted(report, graphs) {
     const firsts = graphs.flatMap(({ steps }) => (steps.length > 0 ? Date.parse(steps[0].time) : []));
     const first = Math.min(...firsts, Date.parse(report.until) - MIN_STEPS * 1e3 * report.step_seconds);
-    const isChosen = /[?&](since|until)=/.test(location.search);
-    return isChosen || first <= Date.parse(report.since) ? report : { ...report, since: new Date(first).toISOString() };
+    return isRangeChosen() || first <= Date.parse(report.since) ? report : { ...report, since: new Date(first).toISOString() };
 }
 
 /**
@@ -108,8 +117,8 @@ export function smokeSection(smoke, width) {
     const notices = [report?.missing && `No longer recorded: ${report.missing}`, report?.damage, ...(report?.notices ?? []).map((text) => `Note: ${text}`)];
     const notes = notices.filter(Boolean).map((text) => note(`${text}.`));
     const head = element('div', { className: 'smoke-head' }, title, ranges(parameters));
-    if (problem || report.steps.length === 0) {
-        return section(head, ...(notes.length > 0 ? notes : [note(problem ?? 'Nothing was recorded in this time. A step is added each minute.')]));
+    if (problem || !hasMeasurements(report)) {
+        return section(head, ...(notes.length > 0 ? notes : [note(problem ?? noGraphNote())]));
     }
     const zoom = (since, until) => go(withRange({ since: since.toISOString(), until: until.toISOString() }));
     return section(head, plot(fitted(report, [report]), width, zoom), availability(report.availability), ...notes);

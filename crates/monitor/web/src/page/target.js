@@ -1,5 +1,6 @@
 // One host: its state, since when and why, its pings and services, and the opinion of each monitor of a cluster.
 
+import { actionNotes } from './action-notes.js';
 import { addressOf, selectorOf } from './address.js';
 import { ask } from './api.js';
 import { maintenanceCommand } from './command.js';
@@ -72,14 +73,14 @@ export function show({ found, changes, smoke, open }, { group, target }, monitor
     const moment = monitor.age_seconds < 3600 ? Date.now() : Math.floor(Date.now() / 60_000);
     showParts(page, [
         ...name,
-        [[state, found.behind, begin, cause, flapping, maintenance, found.paging, found.lossy && found.loss, found.mtu_limit], () => verdict(found)],
+        [[state, found.behind, begin, cause, flapping, maintenance, found.paging, found.lossy && found.loss, found.mtu_limit, found.actions], () => verdict(found)],
         [[group, canBeSilenced], () => element('p', { hidden: !canBeSilenced }, 'Is it under repair? ', maintenanceCommand([`${group}/${target}`]))],
+        // The age of the last beat is news, too.
+        [[found.services, found.services.map((service) => service.beat_age_seconds)], () => services(found.services)],
         [found.recent_rtt_seconds, () => pings(found)],
         graph,
         [[changes, state, moment], () => timeline(found, changes, monitor.age_seconds)],
         [[found.pings, found.rtt_seconds, found.labels, found.cpu_load], () => properties(found)],
-        // The age of the last beat is news, too.
-        [[found.services, found.services.map((service) => service.beat_age_seconds)], () => services(found.services)],
         [found.votes, () => monitors(found.votes)],
         past,
     ]);
@@ -98,6 +99,7 @@ function verdict(found) {
         ' since ',
         since(found.slow ?? found),
         `: ${found.cause}.${lossy}${mtu}${flapping}${maintenance}${elsewhere}`,
+        ...actionNotes(found),
         ...(found.paging ? [element('br'), pagingSentence(found.paging)] : []),
     );
 }

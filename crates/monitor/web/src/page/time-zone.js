@@ -30,6 +30,17 @@ export function wallTime(time, timeZone = LOCAL_ZONE) {
 }
 
 /**
+ * Returns a time as `12:51`, and with its date if it is more than 12 hours away.
+ * @param {string} time As in RFC 3339.
+ * @param {string} [timeZone]
+ * @returns {string}
+ */
+export function clockTime(time, timeZone) {
+    const instant = Date.parse(time);
+    return wallTime(instant, timeZone).slice(Math.abs(Date.now() - instant) < 12 * 3_600_000 ? -5 : 0);
+}
+
+/**
  * Returns the sentence of an incident with its times in this zone. The monitor wrote them in its own.
  * @param {{ summary: string, times: { text: string, unix_ms: number, has_date: boolean }[] }} incident
  * @param {string} [timeZone]
