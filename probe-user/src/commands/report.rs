@@ -155,7 +155,7 @@ async fn print_as_csv(
             api.url
         );
     }
-    let known = |row: [String; 18]| std::array::from_fn(|column| row[column].clone());
+    let known = |row: [String; 22]| std::array::from_fn(|column| row[column].clone());
     let rows: Vec<[String; COLUMNS]> = report.csv_rows().map(known).collect();
     stdout::print(csv(&rows))?;
     Ok(Ok(()))
@@ -347,6 +347,17 @@ fn write_network(
     network: &NetworkReport,
     zone: &TimeZone,
 ) -> fmt::Result {
+    let count = |count: Option<u64>| count.map(|count| count.to_string()).unwrap_or_default();
+    // Older monitors, and the history that they recorded, have no counts.
+    let has_counts = network
+        .scopes
+        .iter()
+        .any(|scope| scope.pings_sent.is_some());
+    let [sent, lost] = if has_counts {
+        ["pings sent", "lost"]
+    } else {
+        [""; 2]
+    };
     let scopes = network.scopes.iter().map(|one| {
         [
             one.scope.clone() + if one.requests { " (HTTP or TLS)" } else { "" },
@@ -355,13 +366,39 @@ fn write_network(
             one.loss
                 .map_or_else(|| "-".to_owned(), |loss| format!("{:.3} %", 100.0 * loss)),
             lasted(one.observed_seconds as f64),
+            count(one.pings_sent),
+            count(one.pings_lost),
         ]
     });
     write_section(
         f,
-        ["network", "median ms", "p95 ms", "loss", "measured for"],
+        [
+            "network",
+            "median ms",
+            "p95 ms",
+            "loss",
+            "measured for",
+            sent,
+            lost,
+        ],
         scopes,
     )?;
+    let endpoints = network
+        .scopes
+        .iter()
+        .filter_map(|scope| scope.endpoints.as_ref());
+    for ends in endpoints.filter(|ends| ends.addresses > 0) {
+        let sources = if ends.sources.is_empty() {
+            "this monitor".to_owned()
+        } else {
+            ends.sources.join(", ")
+        };
+        writeln!(
+            f,
+            "pings go from {sources} to {}",
+            ends.destinations.join(", ")
+        )?;
+    }
     let incidents = network.incidents.iter();
     let incidents = incidents.map(|one| incident_row(one.kind.name().to_owned(), one, zone));
     write_section(f, ["kind", "began", "incident"], incidents)?;

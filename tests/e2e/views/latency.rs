@@ -49,6 +49,13 @@ fn history_survives_a_kill_and_is_drawn() {
         (0.15..0.45).contains(&step["loss"].as_f64().unwrap()),
         "{step}"
     );
+    let [sent, lost, loss] =
+        ["pings_sent", "pings_lost", "loss"].map(|key| step[key].as_f64().unwrap());
+    // The rack's 13 targets get a ping each second, and a minute's samples can lag by one period.
+    assert!(
+        sent <= 13.0 * 70.0 && (lost / sent - loss).abs() < 0.001,
+        "{step}"
+    );
     let rtts: Vec<_> = step["rtt_seconds"]
         .as_array()
         .unwrap()
@@ -106,10 +113,15 @@ fn assert_csv_and_refusals(daemon: &Daemon<'_>) {
     });
     assert_eq!(
         (head[3], head.len(), first.len()),
-        ("rtt_p50_seconds", 10, 10),
+        ("rtt_p50_seconds", 15, 15),
         "{csv}"
     );
     for (query, status, text) in [
+        (
+            "label=rack=r01&format=csv",
+            200,
+            ",198.18.0.1,198.19.32.0/24\r\n",
+        ),
         ("group=plain&target=198.19.200.1", 200, "set history: on"),
         ("label=rack=~r0[12]", 200, "no single zone"),
         ("group=nope", 404, "no group"),
@@ -144,7 +156,27 @@ fn assert_graphs_are_drawn(net: &Net) {
     browser.click(".smoke-head a[href$='365d']");
     browser.until("location.search === '?since=365d' && document.querySelector('.smoke-head [aria-current=true]').textContent === 'year'");
     browser.until("document.querySelector('.smoke').textContent.includes('Available in the last')");
+    assert_report_suits_a_carrier(&browser);
     assert_quiet(&browser);
+}
+
+fn assert_report_suits_a_carrier(browser: &Browser<'_>) {
+    browser.open("http://127.0.0.1:9862/report?label=rack%3Dr01&period=1h");
+    browser.until(
+        r"/^[\d.]+ % of pings lost: [1-9][\d,]* of [\d,]+ sent.*From\s+198.18.0.1\s+To\s+13 addresses in 198.19.32.0.24.*% available/s
+            .test(document.querySelector('.report').innerText)",
+    );
+    browser.until("document.querySelector('.report .plot').clientWidth === document.querySelector('#page').clientWidth");
+    browser.until("/0 %.*(25|50) %/.test(document.querySelector('.report .plot').textContent)");
+    let bars = browser.run_async(
+        "const { largeGraph } = await import(new URL('page/report-network.js', document.baseURI));
+         const [since, until] = ['2026-01-01T00:00Z', '2026-01-01T00:01Z'];
+         const zombies = { time: since, rtt_seconds: Array(5).fill(0.01), loss: 0, down: 0.5 };
+         const steps = [{ ...zombies, unreachable: 0 }, zombies, { ...zombies, unreachable: 0.2 }, { ...zombies, rtt_seconds: null, down: 1 }];
+         return steps.map((step) => largeGraph({ scope: 'site=a', since, until, step_seconds: 60, steps: [step], loss: 0, pings_sent: null, pings_lost: null,
+             observed_seconds: 60 }, [], 'UTC', 800).querySelector('.plot .down').getAttribute('d') !== '');",
+    );
+    assert_eq!(bars, serde_json::json!([false, false, true, true]));
 }
 
 #[test]

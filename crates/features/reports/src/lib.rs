@@ -46,6 +46,7 @@ const VIEW: View = View {
     is_optional: false,
     files: &[
         ("report.js", include_str!("page/report.js")),
+        ("report-network.js", include_str!("page/report-network.js")),
         ("report-period.js", include_str!("page/report-period.js")),
     ],
 };

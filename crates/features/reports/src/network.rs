@@ -12,7 +12,7 @@ use std::{
 
 use heartprobe_fleet::Fleet;
 use heartprobe_incident_types::{Incident, IncidentKind, text::names};
-use heartprobe_latency::{PeriodSummaries, Series, summarize};
+use heartprobe_latency::{PeriodSummaries, PingEndpoints, Series, summarize};
 use heartprobe_live::{ranking::sort_by_rank, snapshot::Live};
 use heartprobe_time::time_set::overlap;
 
@@ -82,8 +82,22 @@ pub(super) fn make(
     missing.extend(history.notices.clone());
     missing.extend(describe_unrecorded(scopes, &history));
 
+    let mut rows = rows(scopes, &history, query.by.as_deref());
+    if let [only] = &mut *rows {
+        let scope = scopes
+            .keys()
+            .find(|scope| Series::zone(scope).name() == only.scope);
+        only.endpoints = scope.map(|scope| PingEndpoints::of_scope(live, scope));
+    }
+
+    // Failed requests are a fault of their servers, unless the figures are those of requests, too.
+    let has_requests = series
+        .iter()
+        .any(|scope| history.with_requests.contains(scope));
     let mut incidents = incidents.to_vec();
-    incidents.retain(|incident| is_selected(incident, &fleet, query, scopes));
+    incidents.retain(|incident| {
+        (has_requests || !incident.is_of_requests) && is_selected(incident, &fleet, query, scopes)
+    });
     if incidents.len() > MAX_INCIDENTS {
         missing.push(format!(
             "the {MAX_INCIDENTS} largest of {} incidents are listed",
@@ -98,7 +112,7 @@ pub(super) fn make(
     sort_by_rank(&mut incidents, |incident| period(incident).start.into());
     NetworkReport {
         monitor,
-        scopes: rows(scopes, &history, query.by.as_deref()),
+        scopes: rows,
         incidents: incidents.iter().map(|one| (&**one).into()).collect(),
         missing: (!missing.is_empty()).then(|| missing.join("; ")),
         graphs: history.graphs,
@@ -176,8 +190,8 @@ fn rows(
     let rounded = |value: f64| (value * 1e6).round() / 1e6;
     let recorded = scopes
         .iter()
-        .zip(&history.summaries)
-        .filter(|(_, summary)| summary.observed > 0.0);
+        .zip(history.summaries.iter().zip(&history.counts))
+        .filter(|(_, (summary, _))| summary.observed > 0.0);
     // Racks of several sites can have one name, and then share a row of availability.
     let mut namesakes: HashMap<_, u32> = HashMap::new();
     for (at, (scope, coverage)) in scopes.iter().enumerate() {
@@ -186,7 +200,7 @@ fn rows(
         *namesakes.entry(scope.last()).or_default() += u32::from(existed);
     }
     recorded
-        .map(|((scope, coverage), summary)| {
+        .map(|((scope, coverage), (summary, counts))| {
             let own = scope
                 .last()
                 .filter(|_| !coverage.has_others && namesakes[&scope.last()] == 1);
@@ -204,6 +218,9 @@ fn rows(
                 rtt_p95_seconds: rtts.map(|[.., p95]| p95),
                 loss: summary.loss.map(rounded),
                 observed_seconds: summary.observed.round() as u64,
+                pings_sent: counts.map(|counts| counts.sent),
+                pings_lost: counts.map(|counts| counts.lost),
+                endpoints: None,
             }
         })
         .collect()

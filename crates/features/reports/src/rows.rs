@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use super::types::{AvailabilityReport, FleetReport, ScopeQuality, TargetAvailability};
 
-const HEAD: [&str; 18] = [
+const HEAD: [&str; 22] = [
     "group",
     "target",
     "availability",
@@ -23,11 +23,15 @@ const HEAD: [&str; 18] = [
     "rtt_median_seconds",
     "rtt_p95_seconds",
     "loss",
+    "pings_sent",
+    "pings_lost",
+    "source",
+    "destination",
 ];
 
 impl FleetReport {
     /// Returns the names of the columns, and then a row for each zone, group and target.
-    pub fn csv_rows(self) -> impl Iterator<Item = [String; 18]> {
+    pub fn csv_rows(self) -> impl Iterator<Item = [String; 22]> {
         let scopes = self.network.unwrap_or_default().scopes;
         let by_name = |name: fn(&ScopeQuality) -> Option<String>| -> HashMap<_, _> {
             scopes
@@ -62,7 +66,7 @@ impl FleetReport {
 
 pub(super) fn target_row(
     TargetAvailability { id, availability }: TargetAvailability,
-) -> [String; 18] {
+) -> [String; 22] {
     row([&id.group, &id.target, ""], availability, None)
 }
 
@@ -70,8 +74,10 @@ fn row(
     [group, target, zone]: [&str; 3],
     of: AvailabilityReport,
     quality: Option<&ScopeQuality>,
-) -> [String; 18] {
+) -> [String; 22] {
     let optional = |value: Option<f64>| value.map(|value| value.to_string()).unwrap_or_default();
+    let count = |count: Option<u64>| count.map(|count| count.to_string()).unwrap_or_default();
+    let endpoints = quality.and_then(|quality| quality.endpoints.as_ref());
     [
         group.to_owned(),
         target.to_owned(),
@@ -91,5 +97,9 @@ fn row(
         optional(quality.and_then(|quality| quality.rtt_median_seconds)),
         optional(quality.and_then(|quality| quality.rtt_p95_seconds)),
         optional(quality.and_then(|quality| quality.loss)),
+        count(quality.and_then(|quality| quality.pings_sent)),
+        count(quality.and_then(|quality| quality.pings_lost)),
+        endpoints.map_or_else(String::new, |ends| ends.sources.join(" ")),
+        endpoints.map_or_else(String::new, |ends| ends.destinations.join(" ")),
     ]
 }

@@ -1,7 +1,7 @@
 //! The parts of a report.
 
 use heartprobe_fleet::TargetId;
-use heartprobe_latency::PeriodGraph;
+use heartprobe_latency::{PeriodGraph, PingEndpoints};
 use heartprobe_live::incidents::report::IncidentReport;
 use heartprobe_verdicts::availability::Availability;
 use serde::{Deserialize, Serialize};
@@ -84,6 +84,15 @@ pub struct ScopeQuality {
     pub loss: Option<f64>,
     /// The time that these figures cover.
     pub observed_seconds: u64,
+    /// The pings that `loss` is a fraction of; `null` unless they were counted in all that time.
+    #[serde(default)]
+    pub pings_sent: Option<u64>,
+    /// How many of them were lost.
+    #[serde(default)]
+    pub pings_lost: Option<u64>,
+    /// From where to where its pings go today; only if the report has no other zone or group.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub endpoints: Option<PingEndpoints>,
 }
 
 /// What became of the targets with one value of a label.

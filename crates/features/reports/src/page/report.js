@@ -4,18 +4,14 @@ import { addressOf, go } from './address.js';
 import { ask } from './api.js';
 import { choice, withParameters } from './choices.js';
 import { incidentLink, symptom } from './incidents.js';
+import { QUALITY_COLUMNS, largeGraph, quality, siteFigures, smallGraphs } from './report-network.js';
 import { PERIODS, PeriodError, readPeriod } from './report-period.js';
-import { fitted } from './smoke.js';
-import { recordedMillis, smallPlot } from './smoke-plot.js';
 import { list, table } from './table.js';
 import { duration, element, number, showParts } from './text.js';
 import { LOCAL_ZONE } from './time-zone.js';
 
 /** How many hosts are listed. */
 const LISTED = 20;
-
-/** The width for which a graph is drawn, in pixels. It is scaled to fit the screen or the paper. */
-const GRAPH_WIDTH = 380;
 
 /** A report reads the whole history, so it is asked for again only after this time, ms. */
 const FRESH = 60_000;
@@ -78,18 +74,29 @@ export async function load(view) {
 }
 
 /**
+ * Returns the delay and loss of the one site or rack that a view selects, if it does.
+ * @param {object} report
+ * @param {Record<string, string>} view
+ * @returns {?import('./report-network.js').Quality}
+ */
+function siteOf({ network }, { label }) {
+    return label && network?.scopes.length === 1 && !network.scopes[0].scope.startsWith('group=') ? network.scopes[0] : null;
+}
+
+/**
  * Shows the report.
  * @param {object} report
  * @param {Record<string, string>} view
  */
 export function show(report, view) {
-    const subject = report.service ? `Availability of ${report.service}` : 'Availability';
+    const site = siteOf(report, view);
+    const subject = site ? `Network and availability of ${site.scope}` : report.service ? `Availability of ${report.service}` : 'Availability';
     const title = periodOf(view) && !report.mistake ? `${subject}: ${periodOf(view)}` : subject;
     showParts(page, [
         [title, () => element('h1', {}, title)],
         [location.href, () => periods(view)],
         [[location.href, report.parameters], () => form(view, report.parameters)],
-        [report, () => (report.mistake ? element('p', { role: 'alert' }, report.mistake) : content(report, view))],
+        [[report, page.clientWidth], () => (report.mistake ? element('p', { role: 'alert' }, report.mistake) : content(report, view))],
     ]);
 }
 
@@ -142,11 +149,13 @@ function content({ since, until, time_zone: timeZone, missing, objective, total,
     const time = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium', timeStyle: 'short', hourCycle: 'h23', timeZone });
     const goal = objective ? `, against an objective of ${objective} %` : '';
     const caveat = network.incidents.length > 0 ? ', with incidents of loss or delay' : '';
+    const site = siteOf({ network }, view);
+    const period = `${time.format(new Date(since))} to ${time.format(new Date(until))}, ${timeZone}`;
     const facts = [
-        ['Period', `${time.format(new Date(since))} to ${time.format(new Date(until))}, ${timeZone}`],
+        ['Period', !site && period],
         ['Hosts', [number(count), view.group && `in ${view.group}`, view.label && `with ${view.label}`].filter(Boolean).join(' ')],
         ['Observed', percent(total.observed)],
-        ['Missing', [missing, network.missing].filter(Boolean).join('; ')],
+        ['Missing', [missing, !site && network.missing].filter(Boolean).join('; ')],
         ['Not judged', total.unknown_seconds > 0 && `${summed(total.unknown_seconds)}, in which the monitor could not tell`],
         ['Budget left', budget(total, summed)],
     ];
@@ -167,53 +176,41 @@ function content({ since, until, time_zone: timeZone, missing, objective, total,
     const down = targets.filter((target) => target.down_seconds > 0);
     const worst = (network.graphs ?? []).map((graph) => ({ ...network.scopes.find(({ scope }) => scope === graph.scope), ...graph, since, until }));
     const scopes = [...worst, ...network.scopes.filter(({ scope }) => !worst.some((graph) => graph.scope === scope))];
+    const graphs = scopes.length === 1 && worst.length === 1 ? largeGraph(worst[0], network.incidents, timeZone, page.clientWidth) : smallGraphs(worst, scopes.length, timeZone);
+    const degradations = table('Incidents of loss and delay', ['Scope', 'What', 'Began', 'Lasted'], network.incidents.map(degradation));
+    const availability = [
+        element('p', { className: 'verdict' }, element('b', {}, percent(total.availability)), ` available${unknownPart(total)}${goal}${caveat}`),
+        list(facts),
+    ];
+    const sums = [
+        table(`By ${view.by}`, [view.by, ...columns], zones.map((zone) => row(zone.zone || '(none)', zone))),
+        table('By group', ['Group', ...columns], groups.map((group) => row(group.group, group))),
+    ];
+    // The availability of a site is mostly a matter of its own hosts, so a carrier reads of the network first.
+    const ofSite = () => [
+        ...siteFigures(site, network.monitor, period),
+        network.missing ? element('p', { className: 'note' }, `Note: ${network.missing}.`) : null,
+        graphs,
+        degradations,
+        element('h2', {}, 'Availability of the hosts, including failures of their services'),
+        ...availability,
+        ...sums,
+    ];
+    const ofFleet = () => [
+        ...availability,
+        graphs,
+        ...sums,
+        table(network.monitor ? `Delay and loss, measured from ${network.monitor}` : 'Delay and loss', QUALITY_COLUMNS, scopes.map(quality)),
+        degradations,
+    ];
     return element(
         'div',
         { className: 'report' },
-        element('p', { className: 'verdict' }, element('b', {}, percent(total.availability)), ` available${unknownPart(total)}${goal}${caveat}`),
-        list(facts),
-        graphs(worst, scopes.length, timeZone),
-        table(`By ${view.by}`, [view.by, ...columns], zones.map((zone) => row(zone.zone || '(none)', zone))),
-        table('By group', ['Group', ...columns], groups.map((group) => row(group.group, group))),
-        table(network.monitor ? `Delay and loss, measured from ${network.monitor}` : 'Delay and loss', ['Scope', 'Median', 'p95', 'Loss', 'Measured for'], scopes.map(quality)),
-        table('Incidents of loss and delay', ['Scope', 'What', 'Began', 'Lasted'], network.incidents.map(degradation)),
+        ...(site ? ofSite() : ofFleet()),
         table('Incidents that cost the most', ['Scope', 'What', 'Began', 'Down, summed'], incidents.map(cost)),
         table('Hosts that were down for longest', ['Host', ...columns], down.map((target) => row(host(target), target, lasted))),
         element('p', { className: 'note' }, 'Outages and their times are summed over hosts: 20 hosts that are down for 30 minutes make 20 outages and 10 host-hours. Maintenance and time without a verdict do not count.'),
     );
-}
-
-/**
- * Returns the section with the graphs of the worst scopes.
- * @param {any[]} worst Each has its row of delay and loss, its steps and the period.
- * @param {number} count How many scopes the report has.
- * @param {string} timeZone
- * @returns {HTMLElement}
- */
-function graphs(worst, count, timeZone) {
-    const card = (graph) => {
-        const [name, median, p95, loss] = quality(graph);
-        const figures = element('span', { className: 'figures' }, `median ${median} · p95 ${p95} · loss ${loss}`);
-        return element('li', {}, element('b', {}, name), figures, smallPlot(fitted(graph, worst), GRAPH_WIDTH));
-    };
-    const keys = Object.entries({ median: 'median', inner: 'half of the replies', outer: '90 %', loss: 'loss', down: 'down' });
-    const legend = keys.map(([name, text]) => element('span', { className: `state ${name}` }, text));
-    return element(
-        'section',
-        { className: 'smoke', hidden: worst.length === 0 },
-        element('h2', {}, worst.length < count ? `Delay and loss over time: the worst ${worst.length} of ${number(count)}` : 'Delay and loss over time, worst first'),
-        element('ol', { className: 'graphs' }, ...worst.map(card)),
-        element('p', { className: 'choices' }, ...legend, timeZone === LOCAL_ZONE ? '' : `The graphs' times are in ${LOCAL_ZONE}.`),
-    );
-}
-
-/**
- * @param {{ scope: string, requests: boolean, rtt_median_seconds: ?number, rtt_p95_seconds: ?number, loss: ?number, observed_seconds: number }} row
- * @returns {string[]}
- */
-function quality({ scope, requests, rtt_median_seconds: median, rtt_p95_seconds: p95, loss, observed_seconds: observed }) {
-    const delays = [median, p95].map((seconds) => (seconds === null ? '–' : recordedMillis(seconds)));
-    return [requests ? `${scope} (HTTP or TLS)` : scope, ...delays, loss === null ? '–' : `${(100 * loss).toFixed(3)} %`, duration(observed)];
 }
 
 /**

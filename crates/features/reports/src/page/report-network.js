@@ -1,0 +1,126 @@
+// The network's part of a report: its graphs, and for one site what a carrier asks for.
+
+import { go } from './address.js';
+import { withParameters } from './choices.js';
+import { fitted } from './smoke.js';
+import { plot, recordedMillis, smallPlot } from './smoke-plot.js';
+import { list } from './table.js';
+import { duration, element, number } from './text.js';
+import { LOCAL_ZONE } from './time-zone.js';
+
+/** The width for which a small graph is drawn, in pixels. It is scaled to fit the screen or the paper. */
+const SMALL_WIDTH = 380;
+
+/** @typedef {import('./smoke-plot.js').Step & { unreachable?: number }} Step */
+/** @typedef {{ sources: string[], destinations: string[], addresses: number }} Endpoints */
+/** @typedef {{ scope: string, requests: boolean, rtt_median_seconds: ?number, rtt_p95_seconds: ?number, loss: ?number, observed_seconds: number,
+ *     pings_sent: ?number, pings_lost: ?number, endpoints?: Endpoints }} Quality */
+/** @typedef {Quality & { since: string, until: string, step_seconds: number, steps: Step[] }} Graph */
+
+export const QUALITY_COLUMNS = ['Scope', 'Median', 'p95', 'Loss', 'Pings sent', 'Pings lost', 'Measured for'];
+
+/**
+ * Returns the cells of `QUALITY_COLUMNS`.
+ * @param {Quality} row
+ * @returns {string[]}
+ */
+export function quality({ scope, requests, rtt_median_seconds: median, rtt_p95_seconds: p95, loss, pings_sent: sent, pings_lost: lost, observed_seconds: observed }) {
+    const delays = [median, p95].map((seconds) => (seconds === null ? '–' : recordedMillis(seconds)));
+    const counts = [sent, lost].map((count) => (count === null ? '–' : number(count)));
+    return [requests ? `${scope} (HTTP or TLS)` : scope, ...delays, lossPercent(loss), ...counts, duration(observed)];
+}
+
+/** @type {(fraction: ?number) => string} */
+const lossPercent = (fraction) => (fraction === null ? '–' : `${(100 * fraction).toFixed(3)} %`);
+
+/**
+ * Returns the headline and the figures of a report about one site.
+ * @param {Quality} site
+ * @param {?string} monitor
+ * @param {string} period
+ * @returns {HTMLElement[]}
+ */
+export function siteFigures(site, monitor, period) {
+    const { pings_sent: sent, pings_lost: lost, endpoints } = site;
+    const [, median, p95, loss, , , measured] = quality(site);
+    const probes = site.requests ? 'probes' : 'pings';
+    const sources = endpoints?.sources.join(', ');
+    const many = endpoints && endpoints.addresses > 1 ? `${number(endpoints.addresses)} addresses in ` : '';
+    const counted = sent !== null && lost !== null;
+    return [
+        element('p', { className: 'verdict' }, element('b', {}, counted && sent > 0 ? lossPercent(lost / sent) : loss), ` of ${probes} lost`, counted ? `: ${number(lost)} of ${number(sent)} sent` : ''),
+        list([
+            ['Period', period],
+            ['Measured for', measured],
+            ['From', sources && monitor ? `${sources} (${monitor})` : sources || monitor],
+            ['To', many + (endpoints?.destinations.join(', ') ?? '')],
+            ['Round trip', `median ${median}, 95th percentile ${p95}`],
+            ['Not counted', counted ? `Retries and other extra ${probes}, and ${probes} to hosts that were unreachable or in maintenance` : `The history has no numbers of ${probes} for a part of this period`],
+        ]),
+    ];
+}
+
+/**
+ * Replaces the downtime of each step, which includes failed services, by the time in which hosts
+ * did not reply. Older steps lack that figure, so they show only a complete outage.
+ * @param {Graph} graph
+ * @returns {Graph}
+ */
+function withoutServices(graph) {
+    const steps = graph.steps.map((step) => ({ ...step, down: step.unreachable ?? (step.rtt_seconds ? 0 : step.down) }));
+    return { ...graph, steps };
+}
+
+/** @type {(timeZone: string) => string} */
+const zoneNote = (timeZone) => (timeZone === LOCAL_ZONE ? '' : `The graphs' times are in ${LOCAL_ZONE}.`);
+
+/**
+ * Returns the section with the graph of a report's only site or group.
+ * @param {Graph} graph
+ * @param {object[]} incidents Those of the network.
+ * @param {string} timeZone
+ * @param {number} width
+ * @returns {HTMLElement}
+ */
+export function largeGraph(graph, incidents, timeZone, width) {
+    const { scope, since, until } = graph;
+    const subject = /^group=[^,]*$/.test(scope) ? ['group', scope.slice('group='.length)] : ['label', scope];
+    const numbers = new URL(`api/v1/latency?${new URLSearchParams([subject, ...Object.entries({ since, until, format: 'csv' })])}`, document.baseURI);
+    /** @type {(from: Date, to: Date) => void} */
+    const zoom = (from, to) => go(withParameters({ since: from.toISOString(), until: to.toISOString(), period: '', month: '' }));
+    // The averages of the steps would differ slightly from the report's own figures.
+    const caption = `Round-trip times above, loss below, in steps of ${duration(graph.step_seconds)}`;
+    const head = [element('h2', {}, `Delay and loss of ${quality(graph)[0]}`), element('a', { href: numbers, download: 'latency.csv' }, 'This graph as CSV')];
+    return element(
+        'section',
+        { className: 'smoke wide' },
+        element('div', { className: 'smoke-head' }, ...head),
+        plot({ ...fitted(withoutServices(graph), [graph]), incidents }, width, zoom, { downName: 'unreachable', caption }),
+        element('p', { className: 'note' }, zoneNote(timeZone)),
+    );
+}
+
+/**
+ * Returns the section with the graphs of the worst scopes.
+ * @param {Graph[]} worst
+ * @param {number} count How many scopes the report has.
+ * @param {string} timeZone
+ * @returns {HTMLElement}
+ */
+export function smallGraphs(worst, count, timeZone) {
+    /** @type {(graph: Graph) => HTMLElement} */
+    const card = (graph) => {
+        const [name, median, p95, loss] = quality(graph);
+        const figures = element('span', { className: 'figures' }, `median ${median} · p95 ${p95} · loss ${loss}`);
+        return element('li', {}, element('b', {}, name), figures, smallPlot(fitted(withoutServices(graph), worst), SMALL_WIDTH));
+    };
+    const keys = Object.entries({ median: 'median', inner: 'half of the replies', outer: '90 %', loss: 'loss', down: 'unreachable' });
+    const legend = keys.map(([name, text]) => element('span', { className: `state ${name}` }, text));
+    return element(
+        'section',
+        { className: 'smoke', hidden: worst.length === 0 },
+        element('h2', {}, worst.length < count ? `Delay and loss over time: the worst ${worst.length} of ${number(count)}` : 'Delay and loss over time, worst first'),
+        element('ol', { className: 'graphs' }, ...worst.map(card)),
+        element('p', { className: 'choices' }, ...legend, zoneNote(timeZone)),
+    );
+}
