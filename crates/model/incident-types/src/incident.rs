@@ -103,6 +103,9 @@ pub struct Headline {
     /// The end of `cause` that gives the total, such as `now 70 of 741 down`; may be empty.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub tally: String,
+    /// `cause` without `tally`, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause_before_tally: Option<String>,
     /// Whether a follower opened it. It then yields to a twin that the leader may have sent.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_of_follower: bool,
@@ -120,6 +123,9 @@ impl Serialize for Headline {
 impl<'de> Deserialize<'de> for Headline {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         let mut headline = Self::deserialize(from)?;
+        if headline.cause_before_tally.is_none() {
+            headline.cause_before_tally = legacy::without_tally(&headline.cause, &headline.tally);
+        }
         if headline.facts.are_missing {
             let (cause, is_of_group) = (headline.lasting_cause(), headline.short_group().is_some());
             headline.facts = legacy::facts(headline.kind, cause, &headline.tally, is_of_group);
@@ -159,6 +165,7 @@ impl Headline {
             rule: Rule::Immediate,
             down: 0,
             tally: String::new(),
+            cause_before_tally: None,
             is_of_follower: false,
             facts: IncidentFacts::default(),
         }
@@ -176,8 +183,16 @@ impl Headline {
 
     /// Returns the cause without the total, which holds only for the moment of the page.
     pub fn lasting_cause(&self) -> &str {
-        let cause = self.cause.strip_suffix(&self.tally).unwrap_or(&self.cause);
-        cause.trim_end_matches("; ")
+        self.cause_before_tally.as_ref().unwrap_or(&self.cause)
+    }
+
+    /// Adds the total. Alert rules show only the cause, so the total is also appended to that.
+    #[doc(hidden)]
+    pub fn add_tally(&mut self, tally: String) {
+        let separator = if self.cause.is_empty() { "" } else { "; " };
+        let whole = format!("{}{separator}{tally}", self.cause);
+        self.cause_before_tally = Some(std::mem::replace(&mut self.cause, whole));
+        self.tally = tally;
     }
 
     /// Orders scopes from narrow to wide.

@@ -39,6 +39,13 @@ fn lack(cause: &str) -> Lack {
     }
 }
 
+/// Returns a cause or a summary without the total at its end; `None` if it has none there.
+pub fn without_tally(text: &str, tally: &str) -> Option<String> {
+    let rest = text.strip_suffix(tally).filter(|_| !tally.is_empty())?;
+    let before = rest.strip_suffix("; ").or_else(|| rest.strip_suffix(", "));
+    Some(before.unwrap_or(rest).to_owned())
+}
+
 /// Reads `now 9 of 9 down, including 4 with team=db`.
 fn owner(tally: &str) -> Option<Owner> {
     let (_, owner) = tally.split_once(", including ")?.1.split_once(' ')?;

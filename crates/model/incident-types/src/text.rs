@@ -4,12 +4,12 @@ use jiff::tz::TimeZone;
 use probe_common::siphash::identity;
 
 use crate::{
-    Headline, Incident, IncidentKind, IncidentScope, Measurement, Pattern, Timing, WrittenTime,
+    Headline, Incident, IncidentKind, IncidentScope, Measurement, Owner, Pattern, Timing,
+    WrittenTime,
 };
 
 /// In a total, precedes the part of one owner. The shipped alert rules look for it.
-#[doc(hidden)]
-pub const INCLUDING: &str = ", including ";
+const INCLUDING: &str = ", including ";
 
 /// Once an incident has lasted this long (ms), a time of day no longer says which day is meant.
 const DATES_AFTER: u64 = 20 * 3_600_000;
@@ -347,6 +347,20 @@ fn afterword(incident: &Incident) -> Vec<String> {
     withdrawn.into_iter().chain(successors).collect()
 }
 
+/// Returns the total of a shared scope, with the hosts of one owner if the page is only for those.
+#[doc(hidden)]
+pub fn scope_tally(down: u32, total: u32, part: Option<(u32, &Owner)>) -> String {
+    let part = part.map(|(count, owner)| format!("{INCLUDING}{} {owner}", number(count)));
+    let (down, total) = (number(down), number(total));
+    format!("now {down} of {total} down{}", part.unwrap_or_default())
+}
+
+/// Returns the total for the page of a single host.
+#[doc(hidden)]
+pub fn group_tally(down: u32, total: u32, group: &str) -> String {
+    format!("{} in {group}", scope_tally(down, total, None))
+}
+
 /// Returns the first `most` names of a list: `web-1, web-2 and 16 more`.
 #[doc(hidden)]
 pub fn names(mut names: impl ExactSizeIterator<Item = String>, most: usize) -> String {
@@ -393,6 +407,7 @@ mod tests {
             down: 337,
             count: sizes[0],
             cause: format!("{cause}{tally}"),
+            cause_before_tally: Some(cause.to_owned()),
             tally: tally.to_owned(),
             facts: crate::legacy::facts(IncidentKind::Down, cause, tally, false),
             ..Headline::draft(IncidentKind::Down, scope, Severity::Critical, 0, 0)

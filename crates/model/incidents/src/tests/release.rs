@@ -93,7 +93,9 @@ fn saved_incidents_hide_newer_kinds_and_lose_only_unknown_ones() {
 /// Returns a headline as it returns from a monitor of a release without facts.
 pub fn passed_on_by_older_release(headline: &Headline) -> Headline {
     let mut stored = json!(headline);
-    stored.as_object_mut().unwrap().remove("facts");
+    for field in ["facts", "cause_before_tally"] {
+        stored.as_object_mut().unwrap().remove(field);
+    }
     serde_json::from_value(stored).unwrap()
 }
 

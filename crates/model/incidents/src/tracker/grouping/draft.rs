@@ -344,7 +344,7 @@ fn names(facts: &Facts<'_>, decision: &Decision) -> String {
 /// Rule 4: adds how many hosts of the scope are down in all. For one host that is its group.
 pub fn add_total(facts: &Facts<'_>, draft: &mut Headline, own: &Decision, whole: &Decision) {
     use Standing::{Announced, Elastic, Pending, Stale, Unannounced, Unanswered};
-    let (census, number) = (facts.census, text::number);
+    let census = facts.census;
     if let IncidentScope::Target(id) = &own.scope {
         let name = &id.group;
         let group = census.find(&IncidentScope::label("group", name));
@@ -364,11 +364,7 @@ pub fn add_total(facts: &Facts<'_>, draft: &mut Headline, own: &Decision, whole:
                 .max(1)
                 + booting.count() as u32;
             let down = down.min(group.listed());
-            draft.tally = format!(
-                "now {} of {} down in {name}",
-                number(down),
-                number(group.listed())
-            );
+            draft.add_tally(text::group_tally(down, group.listed(), name));
         }
     } else {
         let domains = facts.domains();
@@ -385,28 +381,17 @@ pub fn add_total(facts: &Facts<'_>, draft: &mut Headline, own: &Decision, whole:
         draft.down = total.map_or(draft.down, |total| draft.down.min(total));
         if draft.down > draft.count || total.is_none() {
             let total = total.unwrap_or(domains.hosts).max(draft.down);
-            draft.tally = format!("now {} of {} down", number(draft.down), number(total));
             if let Some(label) = &facts.step.settings.owner_label
                 && draft.total > 0
                 && (removed > 0 || whole.hosts.iter().any(|&host| !has(&own.hosts, host)))
             {
-                let owner = Owner {
+                draft.facts.owner = Some(Owner {
                     label: label.clone(),
                     value: draft.labels.get(label).cloned(),
-                };
-                draft.tally = format!(
-                    "{}{}{} {owner}",
-                    draft.tally,
-                    text::INCLUDING,
-                    number(draft.count)
-                );
-                draft.facts.owner = Some(owner);
+                });
             }
+            let part = draft.facts.owner.as_ref().map(|owner| (draft.count, owner));
+            draft.add_tally(text::scope_tally(draft.down, total, part));
         }
     }
-    // Alert rules show the cause, also those that users have copied from an earlier release.
-    let parts = [&*draft.cause, &draft.tally]
-        .into_iter()
-        .filter(|part| !part.is_empty());
-    draft.cause = parts.collect::<Vec<_>>().join("; ");
 }

@@ -57,7 +57,7 @@ pub fn place(facts: &Facts<'_>, mut own: Decision, whole: &Decision) -> (Placeme
         .find(|scope| known.clone().all(|own| own.scope != *scope))
         .unwrap_or_default();
     draft.labels = facts.domains().labels_of(&own.hosts);
-    (draft.total, draft.tally) = (draft.count, text::hosts(draft.count));
+    draft.total = draft.count;
     let obstacle = facts
         .step
         .view
@@ -66,10 +66,10 @@ pub fn place(facts: &Facts<'_>, mut own: Decision, whole: &Decision) -> (Placeme
         .unwrap_or_default();
     draft.facts = crate::IncidentFacts::default();
     draft.cause = format!(
-        "{} {cause}{obstacle}; {}",
-        location(facts, &own.hosts, &whole.hosts),
-        draft.tally
+        "{} {cause}{obstacle}",
+        location(facts, &own.hosts, &whole.hosts)
     );
+    draft.add_tally(text::hosts(draft.count));
     (Placement::Open(draft.into()), own)
 }
 
