@@ -1,7 +1,8 @@
 //! How the [facts](CauseFacts) of an event are stored, and what they mean for reports.
 //!
 //! They follow the record, where older releases ignore them. Later fields can follow in the same
-//! way. A name is stored as its place in the cause's text, so the facts take about six bytes.
+//! way. A name that the cause's text has too is stored as its place there, so the facts take about
+//! seven bytes.
 
 use std::ops::Range;
 
@@ -20,18 +21,25 @@ struct StoredFacts {
     kind: CauseKind,
     number: Option<u64>,
     total: Option<u8>,
-    names: Vec<Range<usize>>,
+    names: Vec<StoredName>,
     wrong_key: bool,
 }
 
 /// A list of these follows the [`StoredFacts`], unless it is empty.
 #[derive(Serialize, Deserialize)]
 struct StoredCheck {
-    service: Range<usize>,
+    service: StoredName,
     kind: u8,
     number: u32,
-    program: Range<usize>,
-    output: Range<usize>,
+    program: StoredName,
+    output: StoredName,
+}
+
+/// The facts keep a name whatever the text says. A place only saves space.
+#[derive(Serialize, Deserialize)]
+enum StoredName {
+    Place(Range<usize>),
+    Whole(Box<str>),
 }
 
 impl PastEvent {
@@ -41,12 +49,15 @@ impl PastEvent {
         if facts.kind == CauseKind::Other {
             return Ok(bytes);
         }
-        let place = |name: &str| self.cause.find(name).map(|at| at..at + name.len());
+        let store = |name: &str| match self.cause.find(name) {
+            Some(at) => StoredName::Place(at..at + name.len()),
+            None => StoredName::Whole(name.into()),
+        };
         let stored = StoredFacts {
             kind: facts.kind,
             number: facts.number,
             total: facts.total,
-            names: facts.names.iter().filter_map(|name| place(name)).collect(),
+            names: facts.names.iter().map(|name| store(name)).collect(),
             wrong_key: facts.wrong_key,
         };
         let bytes = postcard::to_extend(&stored, bytes)?;
@@ -54,11 +65,11 @@ impl PastEvent {
             return Ok(bytes);
         }
         let checks = facts.checks.iter().map(|check| StoredCheck {
-            service: place(&check.service).unwrap_or_default(),
+            service: store(&check.service),
             kind: check.failure.kind as u8,
             number: check.failure.number,
-            program: place(&check.failure.program).unwrap_or_default(),
-            output: place(&check.failure.output).unwrap_or_default(),
+            program: store(&check.failure.program),
+            output: store(&check.failure.output),
         });
         postcard::to_extend(&checks.collect::<Vec<_>>(), bytes)
     }
@@ -66,7 +77,11 @@ impl PastEvent {
     /// Sets the facts from the bytes of [`Self::write_facts`], or else from the text.
     pub(crate) fn read_facts(&mut self, bytes: &[u8]) {
         if let Ok((stored, rest)) = postcard::take_from_bytes::<StoredFacts>(bytes) {
-            let text = |place: Range<usize>| self.cause.get(place).unwrap_or_default().into();
+            let find = |name| match name {
+                StoredName::Place(place) => self.cause.get(place).map(Box::from),
+                StoredName::Whole(name) => Some(name),
+            };
+            let text = |name| find(name).unwrap_or_default();
             let checks: Vec<StoredCheck> = postcard::from_bytes(rest).unwrap_or_default();
             let checks = checks.into_iter().map(|check| FailedCheck {
                 service: text(check.service),
@@ -77,13 +92,12 @@ impl PastEvent {
                     output: text(check.output),
                 },
             });
-            let names = stored.names.into_iter();
-            let names = names.filter_map(|place| self.cause.get(place));
+            let names = stored.names.into_iter().filter_map(find);
             self.facts = CauseFacts {
                 kind: stored.kind,
                 number: stored.number,
                 total: stored.total,
-                names: names.map(Into::into).collect(),
+                names: names.collect(),
                 wrong_key: stored.wrong_key,
                 checks: checks.collect(),
             };

@@ -93,6 +93,15 @@ fn facts_follow_the_record_of_older_releases() {
 }
 
 #[test]
+fn name_is_kept_although_the_text_lacks_it() {
+    let record = Record::Event(PastEvent {
+        cause: "other words".into(),
+        ..event(&Cause::Behind("tor-1".into()))
+    });
+    assert_eq!(decode(&mut record.encode().unwrap()), (vec![record], 0));
+}
+
+#[test]
 fn facts_add_at_most_a_fifth_to_the_events_of_a_dead_site() {
     let parent = "tor-r07.row-3.hall-2.fra.network.example.org";
     for cause in [
