@@ -65,12 +65,23 @@ const MAX_PROBLEMS: usize = 100;
 /// A longer message loses its middle: it quotes a value, which can be as large as the file.
 const MAX_BYTES: usize = 2000;
 
+/// One problem of a file.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct YamlProblem {
+    /// The path of the value, and what is wrong with it.
+    pub message: String,
+    /// What is wrong, without any path or place, for a file that the user never sees.
+    pub what: String,
+    /// Whether the value repeats an earlier one.
+    pub is_duplicate: bool,
+}
+
 /// Collects the problems of one file. Adding takes `&self`, so that every [`Field`](crate::Field) of the file can refer to it.
 #[derive(Debug)]
 pub struct Problems {
     file: String,
     /// In the order of the file, each once.
-    found: RefCell<BTreeSet<(Place, String)>>,
+    found: RefCell<BTreeSet<(Place, YamlProblem)>>,
     count: Cell<usize>,
     has_more: Cell<bool>,
 }
@@ -88,22 +99,36 @@ impl Problems {
 
     /// Notes a problem with the value at `path`.
     pub fn add(&self, place: Place, path: impl fmt::Display, what: impl fmt::Display) {
-        self.insert(place, &path, &what);
+        self.insert(place, &path, &what, None);
+    }
+
+    /// Notes that the value at `path` repeats the one at `first`.
+    pub fn add_duplicate(&self, place: Place, path: impl fmt::Display, what: &str, first: Place) {
+        self.insert(place, &path, &what, Some(first));
     }
 
     /// Not generic, so that it is compiled once.
-    fn insert(&self, place: Place, path: &dyn fmt::Display, what: &dyn fmt::Display) {
+    fn insert(
+        &self,
+        place: Place,
+        path: &dyn fmt::Display,
+        what: &dyn fmt::Display,
+        first: Option<Place>,
+    ) {
         let path = path.to_string();
         let colon = if path.is_empty() { "" } else { ": " };
-        let mut what = printable(&format!("{path}{colon}{what}")).into_owned();
-        if what.len() > MAX_BYTES {
-            let start = what.floor_char_boundary(MAX_BYTES / 2);
-            let end = what.floor_char_boundary(what.len() - MAX_BYTES / 2);
-            what = format!("{}..{}", &what[..start], &what[end..]);
-        }
+        let earlier = first.map(|first| format!(": already defined at {}", self.name(first)));
+        let problem = YamlProblem {
+            message: one_line(&format!(
+                "{path}{colon}{what}{}",
+                earlier.unwrap_or_default()
+            )),
+            what: one_line(&what.to_string()),
+            is_duplicate: first.is_some(),
+        };
         self.count.set(self.count.get() + 1);
         let mut found = self.found.borrow_mut();
-        found.insert((place, what));
+        found.insert((place, problem));
         if found.len() > MAX_PROBLEMS {
             found.pop_last();
             self.has_more.set(true);
@@ -111,7 +136,7 @@ impl Problems {
     }
 
     /// Returns the problems that will be reported, in the order of the file.
-    pub fn iter(&self) -> impl Iterator<Item = (Place, String)> + use<> {
+    pub fn iter(&self) -> impl Iterator<Item = (Place, YamlProblem)> + use<> {
         self.found.borrow().clone().into_iter()
     }
 
@@ -142,14 +167,23 @@ impl Problems {
     pub fn into_errors(self) -> Errors {
         let file = self.file;
         let more = format!("{file}: there are more problems; these are the first {MAX_PROBLEMS}");
-        let lines = self
-            .found
-            .into_inner()
-            .into_iter()
-            .map(|(Place { line, column }, what)| match line {
-                0 => format!("{file}: {what}"),
-                _ => format!("{file}:{line}:{column}: {what}"),
-            });
+        let lines = self.found.into_inner().into_iter().map(
+            |(Place { line, column }, YamlProblem { message, .. })| match line {
+                0 => format!("{file}: {message}"),
+                _ => format!("{file}:{line}:{column}: {message}"),
+            },
+        );
         Errors(lines.chain(self.has_more.get().then_some(more)).collect())
     }
+}
+
+/// Makes a text printable, and drops the middle of a very long one.
+fn one_line(text: &str) -> String {
+    let text = printable(text);
+    if text.len() <= MAX_BYTES {
+        return text.into_owned();
+    }
+    let start = text.floor_char_boundary(MAX_BYTES / 2);
+    let end = text.floor_char_boundary(text.len() - MAX_BYTES / 2);
+    format!("{}..{}", &text[..start], &text[end..])
 }

@@ -18,12 +18,12 @@ pub fn comment_refused(config: &str) -> (String, Problems) {
         let mut problems = Problems::new(Path::new("stdout"));
         config::parse(text.as_bytes(), Path::new(""), &[], &mut problems);
         let mut is_changed = false;
-        for (place, what) in problems.iter() {
+        for (place, problem) in problems.iter() {
             let index = (place.line as usize).checked_sub(1);
             let line = index.and_then(|index| lines.get_mut(index));
             if let Some(line) = line.filter(|line| can_be_left_out(line)) {
                 let written = line.trim_start_matches([' ', '-']);
-                *line = format!("    # not imported: {written}: {what}");
+                *line = format!("    # not imported: {written}: {}", problem.message);
                 is_changed = true;
             }
         }

@@ -70,13 +70,9 @@ pub(super) fn find_targets(
             1 => String::new(),
             _ => format!(" and {} more", count - 1),
         };
-        let what = format!(
-            "duplicate target {}{more}: already defined at {}",
-            example.show(),
-            problems.name(first)
-        );
+        let what = format!("duplicate target {}{more}", example.show());
         let index = indexes.get(&again).copied().unwrap_or(0);
-        problems.add(again, path.item(index), what);
+        problems.add_duplicate(again, path.item(index), &what, first);
     }
 }
 

@@ -311,11 +311,12 @@ fn parse_config(text: &str, groups: &Groups<'_>) -> Result<Config, Errors> {
             _ if place.line == 1 => "--key".to_owned(),
             _ => "HOST".to_owned(),
         };
-        let without_path = problem.split_once(": ").map_or(&*problem, |(_, rest)| rest);
-        match without_path.split_once(": already defined at ") {
-            Some((what, _)) => format!("heartprobe: {argument}: {what}; list each host once"),
-            None => format!("heartprobe: {argument}: {without_path}"),
-        }
+        let advice = if problem.is_duplicate {
+            "; list each host once"
+        } else {
+            ""
+        };
+        format!("heartprobe: {argument}: {}{advice}", problem.what)
     });
     Err(Errors(errors.take(MAX_ERRORS).collect()))
 }
