@@ -129,7 +129,7 @@ fn head(now: &ZonedDateTime) -> [String; 8] {
         "affected",
         "id",
         "rule",
-        "cause",
+        "initial cause",
     ]
     .map(str::to_owned)
 }
@@ -160,24 +160,8 @@ fn row(incident: &IncidentReport, now: &ZonedDateTime) -> [String; 8] {
         },
         incident.id.clone(),
         incident.rule.clone(),
-        cause(incident),
+        incident.cause.clone(),
     ]
-}
-
-/// Returns the cause, which dates from the opening. It is marked once the monitor's sentence has
-/// dropped it, because it would contradict the current count beside it.
-fn cause(incident: &IncidentReport) -> String {
-    let cause = &incident.cause;
-    if let Some(check) = &incident.check {
-        return check.to_string();
-    }
-    if incident.until.is_some() || incident.is_of_restarts() || incident.summary.contains(cause) {
-        return cause.clone();
-    }
-    format!(
-        "at first: {}",
-        incident.facts.named.as_ref().unwrap_or(cause)
-    )
 }
 
 fn table<const N: usize>(rows: &[[String; N]], has_more: bool) -> String {
@@ -240,15 +224,6 @@ mod tests {
     use jiff::tz::{TimeZone, offset};
 
     use super::*;
-
-    #[test]
-    fn outdated_cause_is_marked() {
-        let mut report = IncidentReport::from(&incident("a"));
-        assert_eq!(cause(&report), "behind tor-r7");
-        report.cause = "9 of 9 hosts working".to_owned();
-        report.summary = "group=web: 0 of 9 hosts working, since 22:05 UTC".to_owned();
-        assert_eq!(cause(&report), "at first: 9 of 9 hosts working");
-    }
 
     #[test]
     fn period_is_local_and_has_a_date_only_where_it_changes() {

@@ -12,8 +12,8 @@ use heartprobe_verdicts::check_failure::FailedCheck;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::{
-    CrashLoop, IncidentFacts, IncidentKind, IncidentScope, Lack, Measurement, Rule, Severity,
-    Timing, WrittenTime, legacy, release::or_default,
+    CrashLoop, IncidentFacts, IncidentKind, IncidentScope, LabelValues, Lack, Measurement, Rule,
+    Severity, Timing, WrittenTime, legacy, release::or_default,
 };
 
 /// How many members an incident names.
@@ -262,6 +262,9 @@ pub struct Incident {
     pub headline: Headline,
     /// The incident in one sentence.
     pub summary: String,
+    /// `summary` without the total of the page, if it ends with that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lasting_summary: Option<String>,
     /// The times in `summary`.
     #[serde(default)]
     pub times: Vec<WrittenTime>,
@@ -351,6 +354,10 @@ impl Serialize for Incident {
 impl<'de> Deserialize<'de> for Incident {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         let mut incident = Self::deserialize(from)?;
+        if incident.lasting_summary.is_none() {
+            let tally = &incident.headline.tally;
+            incident.lasting_summary = legacy::without_tally(&incident.summary, tally);
+        }
         if incident.times.is_empty() {
             let headline = &incident.headline;
             let start = headline.scope.finding().is_none().then_some(headline.since);
@@ -368,6 +375,7 @@ impl Incident {
         Self {
             headline,
             summary: String::new(),
+            lasting_summary: None,
             times: Vec::new(),
             affected: 0,
             peak: 0,
@@ -511,36 +519,4 @@ pub struct Reference {
     /// Its kind.
     #[serde(default)]
     pub kind: Option<IncidentKind>,
-}
-
-/// The values that each label has among some hosts.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LabelValues(BTreeMap<String, BTreeSet<String>>);
-
-impl LabelValues {
-    /// A label with more values counts as having all: a needless message is better than a missing one.
-    const MAX_VALUES: usize = 64;
-
-    /// Adds a label of a host.
-    pub fn insert(&mut self, name: &str, value: &str) {
-        match self.0.get_mut(name) {
-            Some(values) if values.len() > Self::MAX_VALUES || values.contains(value) => {}
-            Some(values) => drop(values.insert(value.to_owned())),
-            None => drop(self.0.insert(name.to_owned(), [value.to_owned()].into())),
-        }
-    }
-
-    #[doc(hidden)]
-    pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.0
-            .iter()
-            .flat_map(|(name, values)| values.iter().map(|value| (&**name, &**value)))
-    }
-
-    /// Returns whether some host may have this label.
-    pub fn contains(&self, name: &str, value: &str) -> bool {
-        self.0
-            .get(name)
-            .is_some_and(|values| values.len() > Self::MAX_VALUES || values.contains(value))
-    }
 }

@@ -16,6 +16,7 @@ pub mod domains;
 mod facts;
 mod incident;
 mod kind;
+mod label_values;
 pub mod legacy;
 mod measurement;
 #[doc(hidden)]
@@ -35,8 +36,9 @@ mod view;
 pub use self::{
     domains::Domains,
     facts::{CrashLoop, IncidentFacts, Lack, Owner, WrittenTime},
-    incident::{Evidence, Headline, Incident, LabelValues, Milestone, Pattern, Reference},
+    incident::{Evidence, Headline, Incident, Milestone, Pattern, Reference},
     kind::{IncidentKind, Severity},
+    label_values::LabelValues,
     measurement::Measurement,
     paging::{Paging, PagingIndex, PagingState},
     path::{BrokenPath, MeshFindings, MeshScope, ZoneLabels},

@@ -80,6 +80,7 @@ impl Locale {
         let headline = &incident.headline;
         let (scope, since) = (headline.scope_text(), self.start(headline, has_dates));
         let repeats = repeats(incident);
+        let mut tally = None;
         let mut summary = match (&headline.scope, incident.recovered, &repeats) {
             (scope, None, _) if scope.finding().is_some() => detail.to_owned(),
             (scope, Some(end), _) if scope.finding().is_some() => {
@@ -103,8 +104,15 @@ impl Locale {
             (_, _, Some(restarts)) if headline.pattern == Pattern::Restarts => {
                 format!("{scope}: {restarts}, since {since}")
             }
-            (_, _, Some(flaps)) => format!("{}; {flaps}", self.hosts_summary(incident, has_dates)),
-            (_, _, None) => self.hosts_summary(incident, has_dates),
+            _ => {
+                let hosts;
+                (hosts, tally) = self.hosts_summary(incident, has_dates);
+                [hosts]
+                    .into_iter()
+                    .chain(repeats.clone())
+                    .collect::<Vec<_>>()
+                    .join("; ")
+            }
         };
         if let Some(check) = incident.check_as_clause() {
             summary = format!("{summary}; {check}");
@@ -146,7 +154,12 @@ impl Locale {
             .chain(afterword.clone())
             .collect();
         let summary = [vec![summary], afterword].concat().join("; ");
-        (incident.summary, incident.note) = (summary, notes.join("; "));
+        // The total comes last, where older commands look for it.
+        (incident.summary, incident.lasting_summary) = match tally {
+            Some(tally) => (format!("{summary}; {tally}"), Some(summary)),
+            None => (summary, None),
+        };
+        incident.note = notes.join("; ");
         incident.times = self.times(incident, has_dates);
     }
 
@@ -174,8 +187,9 @@ impl Locale {
         }
     }
 
-    /// Returns a sentence such as `rack=r7: 81 of 81 hosts down since 22:05 UTC, behind tor-r7`.
-    fn hosts_summary(&self, incident: &Incident, has_dates: bool) -> String {
+    /// Returns a sentence such as `rack=r7: 81 of 81 hosts down since 22:05 UTC, behind tor-r7`,
+    /// and the total of the page if that is to follow.
+    fn hosts_summary(&self, incident: &Incident, has_dates: bool) -> (String, Option<String>) {
         let headline = &incident.headline;
         let is_single = headline.is_single();
         let symptom = match (headline.kind, &headline.service) {
@@ -203,7 +217,10 @@ impl Locale {
             .map_or(incident.affected, |_| incident.peak);
         let time = self.period(incident, has_dates);
         if headline.kind == IncidentKind::Unwatched {
-            return format!("{}; {} {time}", headline.lasting_cause(), hosts(count));
+            return (
+                format!("{}; {} {time}", headline.lasting_cause(), hosts(count)),
+                None,
+            );
         }
         let is_as_paged = incident.timeline.len() <= 1 && incident.recovered.is_none();
         // Hosts often join before Prometheus sends the first page, which still needs the total.
@@ -220,8 +237,8 @@ impl Locale {
                 number(count.max(headline.count))
             );
             return match headline.lasting_cause() {
-                "" => whole,
-                cause => format!("{whole}, {cause}"),
+                "" => (whole, None),
+                cause => (format!("{whole}, {cause}"), None),
             };
         }
         let hosts = match headline.scope {
@@ -234,15 +251,14 @@ impl Locale {
                 None => format!("{} of {} ", number(count), hosts(headline.total.max(count))),
             },
         };
-        let cause = current_cause(headline, count, has_total);
+        let cause = current_cause(headline, count);
         let cause = incident.check_as_cause().unwrap_or(cause);
         let scope = headline.scope_text();
         let among = format!(" ({})", hosts.trim_end());
         let among = if hosts.is_empty() { "" } else { &among };
-        match incident
-            .measurement
-            .filter(|_| headline.scope != IncidentScope::Other)
-        {
+        let measurement = (incident.measurement).filter(|_| headline.scope != IncidentScope::Other);
+        let shows_tally = has_total && measurement.is_none() && !headline.tally.is_empty();
+        let sentence = match measurement {
             Some(loss @ Measurement::Loss { .. }) => format!(
                 "{scope} {}, {time}{among}",
                 loss.text(incident.is_of_requests)
@@ -252,7 +268,8 @@ impl Locale {
                 format!("{scope}: {hosts}{symptom} {time}")
             }
             None => format!("{scope}: {hosts}{symptom} {time}, {cause}"),
-        }
+        };
+        (sentence, shows_tally.then(|| headline.tally.clone()))
     }
 }
 
@@ -270,22 +287,14 @@ pub fn lacks_date(incident: &Incident, now: u64) -> bool {
 }
 
 /// Returns what still holds of the cause of an incident that now has `count` hosts.
-fn current_cause(headline: &Headline, count: u32, has_total: bool) -> String {
-    let cause = if has_total {
-        &headline.cause
-    } else {
-        headline.lasting_cause()
-    };
+fn current_cause(headline: &Headline, count: u32) -> String {
     // Its first hosts no longer stand for an outage that has shrunk, or grown to most of its scope.
     let is_outdated =
         count < headline.count || count >= 2 * headline.count && 2 * count > headline.total;
     match &headline.facts.named {
         Some(_) if is_outdated => String::new(),
-        Some(names) if (1..count).contains(&headline.count) => match &*headline.tally {
-            tally if has_total && !tally.is_empty() => format!("at first {names}; {tally}"),
-            _ => format!("at first {names}"),
-        },
-        _ => cause.to_owned(),
+        Some(names) if (1..count).contains(&headline.count) => format!("at first {names}"),
+        _ => headline.lasting_cause().to_owned(),
     }
 }
 

@@ -21,14 +21,10 @@ fn lasting(fleet: &FleetSummary) -> Vec<&IncidentReport> {
 fn line(incident: &IncidentReport) -> String {
     // The total holds only for the moment of the page.
     let summary = incident
-        .summary
-        .strip_suffix(&incident.tally)
+        .lasting_summary
+        .as_ref()
         .unwrap_or(&incident.summary);
-    format!(
-        "{} {}",
-        incident.severity.name(),
-        summary.trim_end_matches([',', ';', ' '])
-    )
+    format!("{} {summary}", incident.severity.name())
 }
 
 /// Returns a line for each of the first incidents, and one with the number of the others.

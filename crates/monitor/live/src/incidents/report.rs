@@ -49,6 +49,9 @@ pub struct IncidentReport {
     pub reason: String,
     /// The incident in one sentence.
     pub summary: String,
+    /// `summary` without `tally`, if it ends with that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lasting_summary: Option<String>,
     /// The times in `summary`.
     #[serde(default)]
     pub times: Vec<WrittenTime>,
@@ -109,6 +112,7 @@ impl<'de> Deserialize<'de> for IncidentReport {
         if report.facts.are_missing {
             let is_of_group = report.kind == IncidentKind::Down && report.is_without_hosts();
             report.facts = legacy::facts(report.kind, &report.cause, &report.tally, is_of_group);
+            report.lasting_summary = legacy::without_tally(&report.summary, &report.tally);
             let withdrawn = legacy::withdrawn(&report.summary).unwrap_or_default();
             report.withdrawn = report.withdrawn.max(withdrawn);
             let known = [Some(&report.since), report.until.as_ref()].map(|time| {
@@ -189,6 +193,7 @@ impl From<&Incident> for IncidentReport {
                 rule => rule.explanation().to_owned(),
             },
             summary: incident.summary.clone(),
+            lasting_summary: incident.lasting_summary.clone(),
             times: incident.times.clone(),
             cause: headline.lasting_cause().to_owned(),
             tally: headline.tally.clone(),

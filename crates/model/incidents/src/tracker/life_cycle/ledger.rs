@@ -347,7 +347,10 @@ fn name_remaining(incident: &mut Incident, fleet: &Fleet) {
         // The monitors of a cluster number hosts differently, but must write the same text.
         names.sort_unstable();
         let names = text::names(names.into_iter(), MAX_NAMES);
-        incident.summary = format!("{}; remaining: {names}", incident.summary);
+        // With fewer hosts than at its peak, the total of the page no longer holds.
+        let summary = incident.lasting_summary.take();
+        let summary = summary.as_ref().unwrap_or(&incident.summary);
+        incident.summary = format!("{summary}; remaining: {names}");
     }
 }
 
