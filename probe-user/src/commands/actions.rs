@@ -204,6 +204,7 @@ impl TestArgs {
             id: "test".to_owned(),
             kind: IncidentKind::Down,
             scope: "rack=test".to_owned(),
+            subject: "rack=test".to_owned(),
             severity: Severity::Critical,
             affected: (!self.end).into(),
             peak: 1,

@@ -227,7 +227,7 @@ fn text(events: &[ListedEvent]) -> String {
                 } else {
                     format!("{} -> {}", name(event.from), name(event.to))
                 },
-                event.cause.to_string(),
+                event.explanation(),
             ]
         });
     let rows: Vec<_> = rows.collect();

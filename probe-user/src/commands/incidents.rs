@@ -150,7 +150,7 @@ fn row(incident: &IncidentReport, now: &ZonedDateTime) -> [String; 8] {
             incident.kind.name()
         }
         .to_owned(),
-        incident.scope.clone(),
+        incident.subject.clone(),
         match (incident.kind, &incident.until) {
             (IncidentKind::Job, _) if !incident.scope.starts_with("job=*/") => "1 job".to_owned(),
             (IncidentKind::Cluster, _) => "1 cluster".to_owned(),
@@ -160,7 +160,7 @@ fn row(incident: &IncidentReport, now: &ZonedDateTime) -> [String; 8] {
         },
         incident.id.clone(),
         incident.rule.clone(),
-        incident.cause.clone(),
+        incident.explanation(),
     ]
 }
 
@@ -201,11 +201,11 @@ fn period(incident: &IncidentReport, now: &ZonedDateTime) -> String {
             let open = match incident.ended {
                 _ if incident.is_now_usual() => ", now usual",
                 Some(_) if incident.has_withdrawn() => ", silenced",
-                Some(_) if incident.continued => ", continued",
+                Some(_) if incident.continued => ", moved to another incident",
                 Some(_) => "",
-                None if incident.has_withdrawn() => ", silenced, not ended yet",
-                None if incident.continued => ", continued, not ended yet",
-                None => ", recovered, not ended yet",
+                None if incident.has_withdrawn() => ", silenced without a recovery, closes soon",
+                None if incident.continued => ", moved to another incident",
+                None => ", recovered, stays open in case it fails again",
             };
             format!(
                 "{}{start} to {}{end}{open}",
@@ -246,7 +246,7 @@ mod tests {
         assert_eq!(at("2026-01-30T22:00:00Z", None), "since 22:05");
         assert_eq!(
             at("2026-01-30T22:00:00Z", Some("2026-01-30T21:13:00Z")),
-            "22:05 to 22:13, recovered, not ended yet"
+            "22:05 to 22:13, recovered, stays open in case it fails again"
         );
         assert_eq!(
             at("2026-01-31T06:00:00Z", Some("2026-01-30T23:13:00Z")),

@@ -147,7 +147,7 @@ fn failed_monitor_causes_no_false_verdict() {
     first.holds(HOST, State::Dead, 4);
     third.signal(Signal::KILL);
     until(&first, HOST, State::Unknown);
-    first.until_logged("too few monitors are heard to call it dead: 1 of 3");
+    first.until_logged("too few monitors are in contact to confirm that (only 1 of 3)");
     first.holds(ALIVE, State::Up, 4);
     let again = cluster.start(1);
     until(&first, HOST, State::Dead);

@@ -295,7 +295,7 @@ fn zombie_keeps_its_verdict_with_its_next_observer() {
         assert_eq!(target["state"], "zombie", "{target}");
         assert_eq!(
             target["cause"],
-            "the host lives, but no beats of app arrive"
+            "the host is reachable, but app sends no heartbeats"
         );
         assert_eq!(target["votes"][second]["state"], "zombie", "{target}");
     }

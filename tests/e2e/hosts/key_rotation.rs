@@ -95,7 +95,7 @@ groups: [{{name: web, services: [agent, app], {settings}, targets: [{targets}]}}
         };
         let (_agent, pager) = (Agent::start(&net, ""), Pager::start(&[&net.monitor]));
         let daemon = Daemon::run_in(files, &net.monitor, &config(HOST));
-        pager.until(&["start critical", "invalid signature"]);
+        pager.until(&["start critical", "not signed with"]);
 
         daemon.reload(&config(&format!("{HOST}, {SILENT}")));
         daemon.until("another host is dead", RUN, |own| {
@@ -104,7 +104,7 @@ groups: [{{name: web, services: [agent, app], {settings}, targets: [{targets}]}}
         for (host, mentions) in [(HOST, 1), (SILENT, 0)] {
             let cause = daemon.json(&format!("targets/web/{host}"))["cause"].to_string();
             assert_eq!(
-                cause.matches("invalid signature").count(),
+                cause.matches("not signed with").count(),
                 mentions,
                 "{cause}"
             );
@@ -130,7 +130,7 @@ groups:
         let path = format!("targets/{host}");
         let found = poll(RUN, || {
             let target = daemon.json(&path);
-            let has_hint = target["cause"].to_string().contains("invalid signature");
+            let has_hint = target["cause"].to_string().contains("not signed with");
             (target["state"] == "zombie" && has_hint == is_blamed).then_some(())
         });
         assert!(found.is_some(), "{}", daemon.json(&path));

@@ -192,7 +192,7 @@ fn dead_rack_is_only_down_and_the_mesh_is_a_witness() {
     assert!(
         json(&daemon, "targets/web/h7-1")
             .to_string()
-            .contains("reached from h")
+            .contains("cannot reach the host, but h")
     );
     sites.agents[24].signal(Signal::STOP);
     daemon.until("it is dead", WITHIN, |scrape| {

@@ -102,7 +102,7 @@ fn dead_service_makes_its_host_a_zombie_until_it_recovers() {
         assert!(said.contains("web") && said.contains(HOST), "{said}");
         let path = format!("/api/v1/targets/test/{HOST}");
         let found = daemon.get(&path).unwrap().body;
-        let why = r#""cause":"the host lives, but no beats of web arrive""#;
+        let why = r#""cause":"the host is reachable, but web sends no heartbeats""#;
         assert!(
             found.contains(r#""state":"zombie""#) && found.contains(why),
             "{found}"

@@ -160,7 +160,7 @@ fn host_that_rejects_pings_is_a_zombie_and_logged_once() {
         daemon.until_state(target, State::Zombie);
         daemon.holds(target, State::Zombie, 12);
         let why = format!(
-            "{target}: critical -> zombie: the host lives, but nothing answers on its port"
+            "{target}: critical -> zombie: the host is reachable, but nothing listens on the probed port"
         );
         daemon.until_logged(&why);
     }
@@ -218,7 +218,10 @@ fn router_that_rejects_pings_is_named_in_the_reason() {
     let daemon = Daemon::run(&net.monitor, &fleet(&["198.18.32.1"]));
     daemon.until_state("198.18.32.1", State::Dead);
     let said = daemon.until_logged("critical -> dead");
-    assert!(said.contains("198.18.0.2 says host unreachable"), "{said}");
+    assert!(
+        said.contains("ICMP error from 198.18.0.2: host unreachable"),
+        "{said}"
+    );
 }
 
 #[test]
@@ -234,7 +237,7 @@ fn unreachable_neighbour_is_not_blamed_on_the_monitor() {
             scrape.state(target) == Some(State::Dead)
         });
         let said = daemon.until_logged(&format!("{target}: critical -> dead"));
-        assert!(said.contains("nobody answers at this address"), "{said}");
+        assert!(said.contains("does not answer ARP"), "{said}");
     }
 }
 

@@ -149,7 +149,7 @@ fn incident_keeps_its_identity_over_a_reload_a_restart_and_a_kill() {
         ended["summary"]
             .as_str()
             .unwrap()
-            .ends_with("continued as target=web/198.19.32.1"),
+            .ends_with("a separate incident follows for 198.19.32.1"),
         "{ended}"
     );
     assert_eq!(
@@ -336,7 +336,7 @@ fn page_leads_from_a_headline_to_the_incident_and_shows_labels_as_text() {
     let shows = |text: &str| browser.until(&format!("document.body.innerText.includes({text:?})"));
     browser.open(&format!("http://{}/", Daemon::web()));
     shows("rack=<b>r01 9 of 9 hosts down since");
-    shows(", behind tor-<b>r01");
+    shows("; behind tor-<b>r01, which failed");
     shows("8 down behind a dead parent");
     browser.until(
         "document.querySelector('#arrangement [aria-current=true]')?.innerText === 'by rack'",
@@ -356,7 +356,7 @@ fn page_leads_from_a_headline_to_the_incident_and_shows_labels_as_text() {
     browser.open(&url);
     shows("closed");
     browser.click("#views a[data-page=incidents]");
-    shows("9 of 9 hosts down from");
+    shows("9 of 9 hosts were down from");
     assert_eq!(browser.log("browser"), [""; 0]);
 }
 
@@ -441,7 +441,7 @@ fn replay_shows_what_would_have_paged_for_the_history_and_for_a_file() {
     };
     let (eager, patient) = (replay("0s", "--since 1h"), replay("10m", "--since 1h"));
     assert!(
-        eager.contains("  page    target=web/198.19.16.1: down since "),
+        eager.contains("  page    198.19.16.1: down since "),
         "{eager}"
     );
     assert!(
@@ -463,7 +463,7 @@ fn replay_shows_what_would_have_paged_for_the_history_and_for_a_file() {
     let listed = replay("2m", outages.to_str().unwrap());
     assert!(
         listed.contains("lacks 1 of the targets, such as \"gone\"")
-            && listed.contains("page    target=switch/tor-r02: down"),
+            && listed.contains("page    tor-r02: down"),
         "{listed}"
     );
 }

@@ -283,15 +283,14 @@ fn start_alerting_with_jobs<'net>(
 
 #[test]
 fn one_outage_sends_one_page() {
-    const RACK: &str = "rack=r07: 81 of 81 hosts down, behind tor-r07";
+    const RACK: &str = "rack=r07: 81 of 81 hosts down; behind tor-r07, which failed";
     const RACKS: [&str; 2] = [
-        "rack=r01: 80 of 81 hosts down, behind tor-r01; now 81 of 81 down",
-        "rack=r04: 81 of 81 hosts down, behind tor-r04",
+        "rack=r01: 80 of 81 hosts down; behind tor-r01, which failed; in total, 81 of 81 hosts are down now",
+        "rack=r04: 81 of 81 hosts down; behind tor-r04, which failed",
     ];
-    const SITE: &str = "site=fra: 1,054 of 1,054 hosts down, behind fra";
-    const EARLY: &str = "target=web/198.19.32.1: down, 3 missed in a row; now 1 of 800 down in web";
-    const BESIDE: &str =
-        "target=db/198.19.16.2: down, 3 missed in a row; now 261 of 800 down in db";
+    const SITE: &str = "site=fra: 1,054 of 1,054 hosts down; behind fra, which failed";
+    const EARLY: &str = "198.19.32.1: down; no reply to 3 probes in a row; in group web, 1 of 800 hosts is down now";
+    const BESIDE: &str = "198.19.16.2: down; no reply to 3 probes in a row; in group db, 261 of 800 hosts are down now";
     const ABSENT: &str = "No monitor watches the hosts.";
     require_root!("prometheus", "prometheus-alertmanager");
     let net = Net::new();
@@ -309,8 +308,8 @@ fn one_outage_sends_one_page() {
     fleet.revive(&rack(7));
     let closing = receivers.next("resolved", 1).remove(0);
     assert!(
-        closing == format!("{RACK}; recovered")
-            || closing.contains("; 81 at the peak, mostly recovered at "),
+        closing == format!("{RACK}; recovered").replace("hosts down", "hosts were down")
+            || closing.contains(" of the 81 affected hosts had recovered by "),
         "{closing}"
     );
 
@@ -338,7 +337,7 @@ fn one_outage_sends_one_page() {
     receivers.expect_resolved(&["site=fra"]);
     fleet.revive(&host(1, 1));
     fleet.revive(&host(0, 2));
-    receivers.expect_resolved(&["target=db/198.19.16.2", "target=web/198.19.32.1"]);
+    receivers.expect_resolved(&["198.19.16.2", "198.19.32.1"]);
     receivers.expect_nothing();
 
     let chat = poll(WITHIN, || {
@@ -377,17 +376,18 @@ fn fleet_that_is_never_healthy_hides_no_outage() {
     );
     let daemon = Daemon::run_in(files, &net.monitor, &config);
     let _alerting = start_alerting(&net, fleet.targets() - 22);
-    receivers.expect_page("fleet: 22 of 738 hosts down, none of them has answered yet");
-    for (rack, role) in (3..9).zip(["db", "cache", "batch"].into_iter().zip(2..).cycle()) {
-        fleet.kill(&host(rack, role.1));
-        receivers.expect_page(&format!("target={}/{}: down", role.0, host(rack, role.1)));
+    receivers.expect_page("fleet: 22 of 738 hosts down; none of these hosts had ever answered");
+    // The hosts 2 to 4 of a rack are in the groups db, cache and batch.
+    for (rack, number) in (3..9).zip((2..5).cycle()) {
+        fleet.kill(&host(rack, number));
+        receivers.expect_page(&format!("{}: down", host(rack, number)));
     }
 
     // Four hosts of a rack die, and later the rack with its switch.
     kill((5..9).map(|number| host(1, number)).collect());
-    receivers.expect_page("rack=r01: 4 of 49 hosts down, namely 198.19.32.");
+    receivers.expect_page("rack=r01: 4 of 49 hosts down; affected: 198.19.32.");
     fleet.kill(&rack(1));
-    receivers.expect_page("rack=r01: 43 of 49 hosts down, behind tor-r01");
+    receivers.expect_page("rack=r01: 43 of 49 hosts down; behind tor-r01, which failed");
 
     // Eight hosts of a group die, later many more, and later a single one.
     let until_wave_is_over = || {
@@ -410,7 +410,7 @@ fn fleet_that_is_never_healthy_hides_no_outage() {
     receivers.expect_page("group=web: 104 of 180 hosts down");
     until_wave_is_over();
     fleet.kill(&host(0, 1));
-    receivers.expect_page("target=web/198.19.16.1: down");
+    receivers.expect_page("198.19.16.1: down");
 
     // A site loses a few pings, and then one of its racks many.
     fleet.lose(&format!("ip daddr {FRA}"), 4);

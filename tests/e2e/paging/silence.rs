@@ -236,7 +236,8 @@ fn blind_spots_are_incidents_and_stop_no_other_page() {
     // The page ends after `resolve_after`, and is shown as recovered until then.
     let incidents = || daemon.json("incidents").to_string();
     assert!(
-        eventually(WITHIN, || incidents().contains("; 20 hosts from ")),
+        eventually(WITHIN, || incidents()
+            .contains("; 20 hosts unwatched from ")),
         "{}",
         incidents()
     );

@@ -73,14 +73,19 @@ fn open_port_is_up_closed_port_a_zombie_and_silence_death() {
         assert!(rtt.is_some_and(|rtt| rtt > 0.0 && rtt < 0.2), "{rtt:?}");
         assert!(scrape.count("heartprobe_rtt_seconds_count", &[]) >= Some(3));
     }
-    expect(&daemon, SILENT, State::Dead, "3 missed in a row");
+    expect(
+        &daemon,
+        SILENT,
+        State::Dead,
+        "no reply to 3 probes in a row",
+    );
 
     drop(servers);
     expect(
         &daemon,
         SERVER,
         State::Zombie,
-        "the host lives; connection refused",
+        "probe failed: connection refused",
     );
     let daemon = daemon.restart_by(heartprobe_as_nobody(), Signal::TERM);
     expect(&daemon, SERVER, State::Zombie, "connection refused");
@@ -92,7 +97,7 @@ fn open_port_is_up_closed_port_a_zombie_and_silence_death() {
 
     net.fleet
         .ip("route add table local blackhole 198.19.0.1/32");
-    expect(&daemon, SERVER, State::Dead, "missed in a row");
+    expect(&daemon, SERVER, State::Dead, "probes in a row");
     net.fleet
         .ip("route del table local blackhole 198.19.0.1/32");
     let _server = Server::start(&net.fleet, SERVER, None);
@@ -352,7 +357,7 @@ fn firewall_on_the_way_proves_no_life_and_the_path_is_traced() {
         &daemon,
         target,
         State::Dead,
-        "198.18.100.2 says port unreachable",
+        "ICMP error from 198.18.100.2: port unreachable",
     );
     daemon.until_logged("the path ends at 198.18.100.2, which says port unreachable");
 }
@@ -401,7 +406,7 @@ fn monitor_that_does_not_observe_a_target_invents_no_cause() {
             .filter(|monitor| targets(monitor).contains(cause))
             .count()
     };
-    let causes = || ["HTTP status 500", "its TLS or HTTP probe fails"].map(count);
+    let causes = || ["HTTP status 500", "only they show the reason"].map(count);
     assert!(
         poll(after(100), || (causes() == [2, 1]).then_some(())).is_some(),
         "{:?}",

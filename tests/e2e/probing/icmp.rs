@@ -180,7 +180,10 @@ fn router_that_prohibits_pings_is_named_in_the_reason() {
         let daemon = Daemon::run(&net.monitor, &pinged(&["198.18.32.1"]));
         daemon.until_state("198.18.32.1", State::Dead);
         let said = daemon.until_logged("critical -> dead");
-        assert!(said.contains("198.18.0.2 says prohibited"), "{said}");
+        assert!(
+            said.contains("ICMP error from 198.18.0.2: prohibited"),
+            "{said}"
+        );
     }
 }
 

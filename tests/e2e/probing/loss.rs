@@ -123,10 +123,7 @@ fn incident_names_the_only_path_that_loses() {
         &daemon,
         "% of pings on only one of 4 paths (source port 41002)",
     );
-    assert!(
-        summary.starts_with("target=web/198.19.0.1 loses "),
-        "{summary}"
-    );
+    assert!(summary.starts_with("198.19.0.1 loses "), "{summary}");
 }
 
 #[test]
@@ -154,9 +151,9 @@ fn site_that_is_slower_than_usual_is_one_incident() {
     for host in &hosts[4..] {
         host.now(slow(Duration::from_millis(300)));
     }
-    let summary = until_summary(&daemon, " ms, usually ");
+    let summary = until_summary(&daemon, " ms instead of the usual ");
     let millis: f64 = summary
-        .strip_prefix("site=lon: ")
+        .strip_prefix("site=lon: round trips take ")
         .and_then(|rest| rest.split(' ').next())
         .expect(&summary)
         .parse()
@@ -196,12 +193,12 @@ fn black_hole_is_one_incident_with_the_largest_size_that_passes() {
     net.fleet.run("nft", &[back]);
     for (scope, size) in [
         ("rack=r01", 1_400),
-        ("target=printer/198.19.201.1", 1_492),
-        ("target=six/2001:db8:1::1", 1_280),
+        ("198.19.201.1", 1_492),
+        ("2001:db8:1::1", 1_280),
     ] {
         until_summary(
             &daemon,
-            &format!("{scope}: packets of 1500 bytes are lost, at most {size} pass"),
+            &format!("{scope} loses packets of 1500 bytes (packets of up to {size} bytes arrive)"),
         );
     }
     assert_eq!(

@@ -14,7 +14,7 @@ use heartprobe_tests::{
 /// Two addresses of the host behind three routers: one is pinged by us, the other by ICMP.
 const HOSTS: [&str; 2] = ["198.18.102.2", "198.18.102.3"];
 
-const END: &str = "the path ends after 198.18.0.2, hop 1 of 4; before, it went on to 198.18.100.2";
+const END: &str = "the path ends after 198.18.0.2, hop 1 of 4; when the path worked, the next hop was 198.18.100.2";
 
 /// Enough for the sweeps of both hosts.
 const SWEPT: Duration = Duration::from_secs(20);

@@ -309,7 +309,7 @@ fn replies_after_the_timeout_are_named_as_the_cause() {
         host.now(slow(Duration::from_millis(750)));
         let daemon = Daemon::run(&net.monitor, &config);
         let line = daemon.until_logged_times("-> dead", 1, Duration::from_secs(30));
-        assert!(line.contains("its replies come after timeout"), "{line}");
+        assert!(line.contains("the host replies too late"), "{line}");
     }
 }
 
@@ -328,7 +328,7 @@ fn incident_of_slow_hosts_says_that_replies_come_after_the_timeout() {
             host.now(slow(Duration::from_millis(1_300)));
         }
         daemon.until_logged_times(
-            "replies came after the timeout at first",
+            "when the outage began, replies arrived after the timeout",
             1,
             Duration::from_mins(1),
         );

@@ -75,13 +75,17 @@ fn a_host_that_others_reach_is_critical_until_it_dies(net: &Net, witnesses: &[&s
 
     host.now(answer_all_but(&[MONITOR]));
     daemon.until_state(HOST, State::Critical);
-    let line = daemon.until_logged("up -> critical: reached from 198.1");
-    assert!(line.contains(", not from here"), "{line}");
+    let line = daemon.until_logged("up -> critical: this monitor cannot reach the host, but 198.1");
+    assert!(line.contains(" can\""), "{line}");
     daemon.holds(HOST, State::Critical, 12);
     let found = daemon
         .get("/api/v1/targets/test/198.19.0.1")
         .expect("it answers");
-    assert!(found.body.contains("reached from 198.1"), "{}", found.body);
+    assert!(
+        found.body.contains("cannot reach the host, but 198.1"),
+        "{}",
+        found.body
+    );
 
     host.now(silent());
     let dead = daemon.until("it is dead in time", after(3), |scrape| {
@@ -131,8 +135,8 @@ fn host_in_two_groups_is_one_witness() {
     let daemon = Daemon::run(&net.monitor, &config);
     daemon.until_targets(3, "up", after(4));
     host.now(answer_all_but(&[MONITOR]));
-    let line = daemon.until_logged("up -> critical: reached from ");
-    let once = format!("reached from {witness}, not from here");
+    let line = daemon.until_logged("up -> critical: this monitor cannot reach the host, but ");
+    let once = format!("but {witness} can");
     assert!(line.contains(&once), "{line}");
 }
 

@@ -64,8 +64,8 @@ fn story_has_six_incidents_for_an_ordinary_user() {
     });
     let expected = [
         ("critical", "rack=r07"),
-        ("critical", "service=db/db-1777/postgres"),
-        ("warning", "target=cache/cache-0269"),
+        ("critical", "postgres on db-1777"),
+        ("warning", "cache-0269"),
         ("critical", "rack=r22<>*"),
         ("warning", "backup failed with status 1"),
     ];

@@ -54,12 +54,9 @@ fn dead_hosts_are_listed_for_people_and_programs() {
     let has_ebpf = daemon.scrape().engine("receive") != Some("socket");
     assert_eq!(timing.starts_with("eBPF ("), has_ebpf, "{timing}");
     let (before, after) = status.split_once(" since ").unwrap();
-    assert_eq!(
-        (code, before),
-        (Some(2), "critical target=test/198.19.0.2: down")
-    );
+    assert_eq!((code, before), (Some(2), "critical 198.19.0.2: down"));
     assert!(
-        after.contains(", 3 missed in a row\nfirst step: heartprobe incidents ")
+        after.contains("; no reply to 3 probes in a row\nfirst step: heartprobe incidents ")
             && after
                 .ends_with("\ntest  targets  1 up, 1 dead\nwhy: heartprobe targets --state dead\n"),
         "{status}"
@@ -67,7 +64,9 @@ fn dead_hosts_are_listed_for_people_and_programs() {
     let (code, status) = ask(&net, &["status", "--group", "test", "--nagios"]);
     assert_eq!(code, Some(2), "{status}");
     assert!(
-        status.starts_with("HEARTPROBE CRITICAL: targets: 1 up, 1 dead; critical target=test/198.19.0.2: down since "),
+        status.starts_with(
+            "HEARTPROBE CRITICAL: targets: 1 up, 1 dead; critical 198.19.0.2: down since "
+        ),
         "{status}"
     );
     let (code, status) = ask(&net, &["status", "--label", "rack=r7"]);
@@ -77,7 +76,7 @@ fn dead_hosts_are_listed_for_people_and_programs() {
     let (code, list) = ask(&net, &["targets", "--state", "dead,zombie"]);
     assert_eq!(code, Some(0));
     assert!(list.contains(DEAD) && !list.contains(HOST), "{list}");
-    assert!(list.contains("missed in a row"), "{list}");
+    assert!(list.contains("probes in a row"), "{list}");
     let (_, csv) = ask(&net, &["targets", "--csv"]);
     let states: Vec<_> = csv.lines().map(|line| line.split(',').nth(3)).collect();
     assert_eq!(states, ["state", "up", "dead"].map(Some), "{csv}");
@@ -106,7 +105,7 @@ fn dead_hosts_are_listed_for_people_and_programs() {
         (&event["target"], &event["to"]),
         (&DEAD.into(), &"dead".into())
     );
-    assert_eq!(event["cause"], one["cause"]);
+    assert_eq!(event["explanation"], one["cause"]);
     for unknown in ["targets/test/nobody", "targets?group=nobody"] {
         let (status, problem) = get(&daemon, unknown);
         assert_eq!((status, &problem["status"]), (404, &Value::from(404)));

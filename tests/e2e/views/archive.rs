@@ -286,7 +286,7 @@ fn clusters_see_each_other_and_notice_a_silent_one() {
     until_printed(
         here,
         "status --all-clusters",
-        "critical ams: target=web/198.19.1.1: down since",
+        "critical ams: 198.19.1.1: down since",
     );
     until_printed(here, "report --all-clusters --by rack", "fra/r05");
     until_printed(here, "report --all-clusters --by rack", "ams/r05");

@@ -201,7 +201,7 @@ fn every_dashboard_query_returns_data() {
     fs::write(folder.path().join("invalid.yml"), "no list").unwrap();
     let daemon = Daemon::run_in(folder, &net.monitor, CONFIG);
     // One after the other: hosts that die together are one incident, and a single one would be missing.
-    daemon.until_logged("incident opened: target=web/198.19.0.3: down");
+    daemon.until_logged("incident opened: 198.19.0.3: down");
     daemon.reload(&format!("{CONFIG}{RACK}"));
     daemon.until_logged(" of 6 hosts down");
     hosts[3].now(silent());

@@ -145,7 +145,7 @@ fn dead_host_is_shown_and_explained() {
     // The page notices it by itself.
     let [_, victim, _] = HOSTS;
     hosts[1].now(silent());
-    browser.until(&lists("missed in a row"));
+    browser.until(&lists("probes in a row"));
     browser.until(&lists(victim));
     browser.until(&map_shows("dead"));
     browser.until("document.title.startsWith('1 dead')");
@@ -174,7 +174,7 @@ fn dead_host_is_shown_and_explained() {
     browser.open(&format!("{PAGE}?text=19.0.2"));
     browser.until(&lists(victim));
     browser.click("#hosts tbody th a");
-    let explained = "document.querySelector('#page').innerText.includes('missed in a row')";
+    let explained = "document.querySelector('#page').innerText.includes('probes in a row')";
     browser.until(explained);
     let address = browser.run("return location.href");
     assert_eq!(address, format!("{PAGE}targets/test/{victim}"));

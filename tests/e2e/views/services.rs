@@ -49,7 +49,7 @@ fn service_has_one_row_for_all_its_hosts() {
 
     let rows = [
         "service hosts why",
-        "api 1 of 2 up 1 dead: no beat for its session timeout",
+        "api 1 of 2 up 1 dead: no heartbeat for longer than session_timeout",
         "api-log 3 of 3 up",
     ];
     assert_eq!(

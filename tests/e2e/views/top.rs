@@ -186,7 +186,7 @@ fn dying_host_appears_in_the_terminal() {
     }
     drop(dying);
     for screen in screens {
-        screen.until_shown(&["1 up  1 dead", "timed by", DYING, "missed", "q quit"]);
+        screen.until_shown(&["1 up  1 dead", "timed by", DYING, "no reply", "q quit"]);
         assert!(
             !screen.file("output").contains("\u{1b}[38;"),
             "NO_COLOR is set"

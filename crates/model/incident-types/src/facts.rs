@@ -24,6 +24,12 @@ pub struct IncidentFacts {
     /// If the cause lists the first hosts: that list and what follows it, without the total.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub named: Option<String>,
+    /// The cause for people, without the total. Without it, they are shown the label's words.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub explanation: Option<String>,
+    /// The total at the moment of the page: how many hosts were down, and of how many.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tally: Option<[u32; 2]>,
     /// Whose hosts these are, if the total also counts those of other owners.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub owner: Option<Owner>,

@@ -75,7 +75,7 @@ pub fn times(kind: IncidentKind, sentence: &str, mut known: [Option<u64>; 2]) ->
             words[2].trim_end_matches([',', ';', ')']),
         );
         let has_date = before.parse::<Date>().is_ok();
-        if !has_date && !["since", "from", "at", "to"].contains(&before) {
+        if !has_date && !["since", "from", "at", "to", "by"].contains(&before) {
             return None;
         }
         // Zones differ by quarter hours.

@@ -13,6 +13,8 @@ mod check_text;
 mod churn;
 #[doc(hidden)]
 pub mod domains;
+#[doc(hidden)]
+pub mod explanation;
 mod facts;
 mod incident;
 mod kind;

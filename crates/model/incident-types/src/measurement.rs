@@ -46,6 +46,25 @@ fn percent(permille: u32) -> String {
     }
 }
 
+/// Returns a round-trip time in ms, with about two digits.
+fn rounded_millis(micros: u32) -> f64 {
+    let step = match micros {
+        ..100 => 1,
+        100..1_000 => 10,
+        1_000..5_000 => 100,
+        _ => 1_000,
+    };
+    f64::from((micros + step / 2) / step * step) / 1e3
+}
+
+/// Returns `19 % of pings on only one of 4 paths`.
+fn lost_pings(permille: u32, one_path_of: Option<u8>, source_port: Option<u16>) -> String {
+    let paths = one_path_of.map(|paths| format!(" on only one of {paths} paths"));
+    let port = source_port.map(|port| format!(" (source port {port})"));
+    let [paths, port] = [paths, port].map(Option::unwrap_or_default);
+    format!("{} of pings{paths}{port}", percent(permille))
+}
+
 impl Measurement {
     /// Returns it in words. The label `cause` keeps the wording for pings, because silences and
     /// routes may match that.
@@ -55,6 +74,39 @@ impl Measurement {
                 format!("fails {} of requests", percent(permille))
             }
             _ => self.to_string(),
+        }
+    }
+
+    /// Returns the beginning of a summary: what `subject` suffers, or has suffered.
+    pub(crate) fn sentence(self, subject: &str, is_of_requests: bool, is_past: bool) -> String {
+        let tense = |[present, past]: [&'static str; 2]| if is_past { past } else { present };
+        match self {
+            Self::Loss { permille, .. } if is_of_requests => {
+                let verb = tense(["fails", "failed"]);
+                format!("{subject} {verb} {} of requests", percent(permille))
+            }
+            Self::Loss {
+                permille,
+                one_path_of,
+                source_port,
+            } => {
+                let pings = lost_pings(permille, one_path_of, source_port);
+                format!("{subject} {} {pings}", tense(["loses", "lost"]))
+            }
+            Self::Slow {
+                micros,
+                usual_micros,
+            } => {
+                let [now, usual] = [micros, usual_micros].map(rounded_millis);
+                let verb = tense(["take", "took"]);
+                format!("{subject}: round trips {verb} {now} ms instead of the usual {usual} ms")
+            }
+            Self::Mtu { passes, wanted } => {
+                let (verb, passing) = (tense(["loses", "lost"]), tense(["arrive", "arrived"]));
+                format!(
+                    "{subject} {verb} packets of {wanted} bytes (packets of up to {passes} bytes {passing})"
+                )
+            }
         }
     }
 
@@ -103,26 +155,16 @@ impl fmt::Display for Measurement {
                 permille,
                 one_path_of,
                 source_port,
-            } => {
-                write!(f, "loses {} of pings", percent(permille))?;
-                if let Some(paths) = one_path_of {
-                    write!(f, " on only one of {paths} paths")?;
-                }
-                source_port.map_or(Ok(()), |port| write!(f, " (source port {port})"))
-            }
+            } => write!(
+                f,
+                "loses {}",
+                lost_pings(permille, one_path_of, source_port)
+            ),
             Self::Slow {
                 micros,
                 usual_micros,
             } => {
-                let [now, usual] = [micros, usual_micros].map(|micros| {
-                    let step = match micros {
-                        ..100 => 1,
-                        100..1_000 => 10,
-                        1_000..5_000 => 100,
-                        _ => 1_000,
-                    };
-                    f64::from((micros + step / 2) / step * step) / 1e3
-                });
+                let [now, usual] = [micros, usual_micros].map(rounded_millis);
                 write!(f, "{now} ms, usually {usual} ms")
             }
             Self::Mtu { passes, wanted } => {

@@ -1,9 +1,10 @@
 //! Whether a host that is down has paged, and otherwise when it will.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use foldhash::HashMap;
-use heartprobe_fleet::Fleet;
+use heartprobe_fleet::{Class, Fleet};
+use heartprobe_values::duration::rounded;
 use probe_common::index::TargetIndex;
 
 use crate::{Incident, Severity};
@@ -59,6 +60,32 @@ pub enum Wait {
     Allowance,
 }
 
+impl Wait {
+    /// Returns the clause that follows `Will page by 22:07:`.
+    fn reason(self, group: &str, class: &Class) -> String {
+        let show = |time: Duration| rounded(time.as_millis() as u64);
+        match self {
+            Self::Gathering => {
+                "the monitor waits briefly to see whether more hosts fail, to send one alert for all".to_owned()
+            }
+            Self::Deadline => format!(
+                "the alert is sent after {} of downtime (incident_after), or sooner if half of the host's rack, site or group fails",
+                show(class.incident_after)
+            ),
+            Self::Shared => format!(
+                "several hosts failed together, so the alert is sent after only {} of downtime (shared_incident_after)",
+                show(class.shared_incident_after.min(class.incident_after))
+            ),
+            Self::Allowance => {
+                "until then, the host has time to finish a restart or to become reachable again".to_owned()
+            }
+            Self::Backoff => format!(
+                "group {group} has alerted three times recently, so its next alert waits longer (incident_backoff)"
+            ),
+        }
+    }
+}
+
 #[derive(Clone, Debug)]
 #[doc(hidden)]
 pub enum Entry {
@@ -108,7 +135,7 @@ impl PagingIndex {
             incident: None,
             severity,
         };
-        let excused = |reason| paging(PagingState::Excused, reason, Severity::Info);
+        let excused = |reason: &str| paging(PagingState::Excused, reason, Severity::Info);
         if let Some(incident) = self.incident_of(host) {
             let headline = &incident.headline;
             let state = match headline.severity {
@@ -120,27 +147,20 @@ impl PagingIndex {
                 ..paging(state, headline.rule.explanation(), headline.severity)
             });
         }
+        let target = self.fleet.target(host)?;
+        let group = &*self.fleet.group_of(target).name;
         Some(match self.entries.get(&host)? {
             &Entry::Waiting(wait, due, severity) => {
-                let group = &self.fleet.group_of(self.fleet.target(host)?).name;
-                let sent = match severity {
-                    Severity::Critical => "pages",
-                    _ => "tickets",
-                };
-                let reason = match wait {
-                    Wait::Gathering => "the monitor is gathering the hosts of this outage",
-                    Wait::Deadline => "the host has not been down for incident_after yet",
-                    Wait::Shared => "the hosts have not been down for shared_incident_after yet",
-                    Wait::Allowance => "the host is restarting, or has only just become unwatched",
-                    Wait::Backoff => &format!("group {group} is in backoff after three {sent}"),
-                };
+                let reason = &wait.reason(group, self.fleet.class_of(target));
                 Paging {
                     due: Some(due),
                     ..paging(PagingState::Waiting, reason, severity)
                 }
             }
-            Entry::Maintenance => excused("the host or its dead parent is in maintenance"),
-            Entry::Elastic => excused("the group has min_up, so it pages only as a whole"),
+            Entry::Maintenance => excused("a maintenance window covers this host"),
+            Entry::Elastic => excused(&format!(
+                "group {group} pages only if fewer than min_up of its hosts work"
+            )),
             Entry::Silent => return None,
             Entry::Booting => excused("the host is new, and has five minutes to boot"),
         })

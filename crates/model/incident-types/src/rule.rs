@@ -71,21 +71,35 @@ impl Rule {
     /// Returns a clause that explains it to the person on call.
     pub const fn explanation(self) -> &'static str {
         match self {
-            Self::Deadline => "a host was down for incident_after",
+            Self::Deadline => "a host stayed down for longer than incident_after",
             Self::SharedCause => {
-                "hosts failed together, so they waited at most for shared_incident_after"
+                "several hosts failed together, so they paged after shared_incident_after"
             }
-            Self::Backoff => "a host reached its deadline while its group was in backoff",
-            Self::Half => "half of a failure domain, or 100 hosts and a tenth of it, went down",
-            Self::HalfUnanswered => "much of a failure domain is down or has never answered",
-            Self::Spreading => "three zones of this wider zone had paged, and more went down",
-            Self::ColdStart => "hosts were down when the monitor started without history",
-            Self::NoneUp => "the group had no host up for five minutes",
-            Self::MinUp => "fewer hosts of the group worked than min_up",
-            Self::LastHost => "the last working host of its group went down",
+            Self::Backoff => {
+                "the group had three recent alerts, so the monitor waited longer than usual (incident_backoff), and a host was still down"
+            }
+            Self::Half => {
+                "half of a rack, site or group went down; in a large one, 10 % and at least 100 hosts are enough"
+            }
+            Self::HalfUnanswered => {
+                "in one rack, site or group, many hosts are down or have never answered"
+            }
+            Self::Spreading => {
+                "three zones, such as racks, had already paged, and then the outage reached more hosts"
+            }
+            Self::ColdStart => {
+                "the monitor started without saved state, and these hosts were already down"
+            }
+            Self::NoneUp => "the group had no working host for five minutes",
+            Self::MinUp => "the group had fewer working hosts than min_up",
+            Self::LastHost => "the last working host of a group went down",
             Self::NeverAnswered => "new hosts did not answer",
-            Self::StillDown => "hosts stayed down after most of their outage had recovered",
-            Self::Restarts => "hosts came back before their deadline",
+            Self::StillDown => {
+                "these hosts stayed down after most hosts of a larger outage had recovered"
+            }
+            Self::Restarts => {
+                "several hosts went down and came back; each outage was too short to page by itself"
+            }
             Self::Immediate => "this kind of fault is reported as soon as it is found",
             Self::Unknown => "another release opened the incident",
         }

@@ -3,10 +3,7 @@
 use jiff::tz::TimeZone;
 use probe_common::siphash::identity;
 
-use crate::{
-    Headline, Incident, IncidentKind, IncidentScope, Measurement, Owner, Pattern, Timing,
-    WrittenTime,
-};
+use crate::{Headline, Incident, IncidentKind, IncidentScope, Pattern, Timing, WrittenTime};
 
 /// In a total, precedes the part of one owner. The shipped alert rules look for it.
 const INCLUDING: &str = ", including ";
@@ -78,7 +75,10 @@ impl Locale {
     pub fn describe(&self, incident: &mut Incident, detail: &str, now: u64) {
         let has_dates = needs_dates(incident, now);
         let headline = &incident.headline;
-        let (scope, since) = (headline.scope_text(), self.start(headline, has_dates));
+        let (scope, since) = (
+            subject(&headline.scope_text()),
+            self.start(headline, has_dates),
+        );
         let repeats = repeats(incident);
         let mut tally = None;
         let mut summary = match (&headline.scope, incident.recovered, &repeats) {
@@ -126,10 +126,8 @@ impl Locale {
                 number(incident.down_before)
             );
         }
-        let mut afterword = afterword(incident);
-        afterword.extend(diagnosis(incident).map(str::to_owned));
-        let is_recovery = incident.withdrawn == 0 && incident.ending != Some(Timing::Usual);
-        let recovery = incident.eased.filter(|_| is_recovery).map(|eased| {
+        let eased = (incident.eased).filter(|_| is_recovering(incident) && !has_relapsed(incident));
+        let recovery = eased.map(|eased| {
             let part = if incident.affected > 0 { "mostly " } else { "" };
             let (noticed, time) = match incident.ending {
                 Some(Timing::Dated(time)) => ("", time),
@@ -138,23 +136,20 @@ impl Locale {
             };
             format!("{part}recovered{noticed} at {}", self.time(time, has_dates))
         });
-        // A resolved alert repeats its last text, which must not reduce an outage to its stragglers.
-        if let Some(recovery) = &recovery
-            && incident.recovered.is_none()
+        if incident.recovered.is_none()
             && headline.is_of_hosts()
+            && let Some(progress) = self.progress(incident, has_dates)
         {
-            summary = format!(
-                "{summary}; {} at the peak, {recovery}",
-                number(incident.peak)
-            );
+            summary = format!("{summary}; {progress}");
         }
         let notes: Vec<_> = repeats
             .into_iter()
             .chain(recovery)
-            .chain(afterword.clone())
+            .chain(afterword(incident, true))
             .collect();
-        let summary = [vec![summary], afterword].concat().join("; ");
-        // The total comes last, where older commands look for it.
+        let summary = [vec![summary], afterword(incident, false)]
+            .concat()
+            .join("; ");
         (incident.summary, incident.lasting_summary) = match tally {
             Some(tally) => (format!("{summary}; {tally}"), Some(summary)),
             None => (summary, None),
@@ -163,21 +158,45 @@ impl Locale {
         incident.times = self.times(incident, has_dates);
     }
 
+    /// Returns how far an incident of which few hosts are left has come. A resolved alert repeats
+    /// its last text, which must not reduce an outage to its stragglers.
+    fn progress(&self, incident: &Incident, has_dates: bool) -> Option<String> {
+        let end = incident.written_end().filter(|_| is_recovering(incident))?;
+        if has_relapsed(incident) {
+            let start = self.start(&incident.headline, has_dates);
+            let peak = hosts(incident.peak);
+            return Some(format!(
+                "the incident began at {start} and affected up to {peak}"
+            ));
+        }
+        // Hosts that continue in another incident have left without a recovery.
+        let recovered = if incident.successors.is_empty() {
+            number(incident.peak.saturating_sub(incident.affected))
+        } else {
+            "most".to_owned()
+        };
+        let (peak, end) = (number(incident.peak), self.time(end, has_dates));
+        Some(format!(
+            "{recovered} of the {peak} affected hosts had recovered by {end}"
+        ))
+    }
+
     /// Returns `since 22:05 UTC` or `from 22:05 UTC to 22:13 UTC`, as far as these times are known.
     fn period(&self, incident: &Incident, has_dates: bool) -> String {
+        if has_relapsed(incident) {
+            return "again after a full recovery".to_owned();
+        }
         let (since, is_noticed) = (
             self.start(&incident.headline, has_dates),
             incident.onset == Some(Timing::Noticed),
         );
-        let start = format!(
-            "{} {since}",
-            if is_noticed { "noticed at" } else { "since" }
-        );
-        let until = incident
-            .until()
-            .filter(|_| incident.withdrawn < incident.peak.max(1));
+        let start = match incident.measurement {
+            _ if is_noticed => format!("noticed at {since}"),
+            Some(_) if is_recovering(incident) => format!("starting at {since}"),
+            _ => format!("since {since}"),
+        };
         match (
-            until.map(|until| self.time(until, has_dates)),
+            end(incident).map(|until| self.time(until, has_dates)),
             incident.ending,
         ) {
             (None, _) | (_, Some(Timing::Usual)) => start,
@@ -191,86 +210,134 @@ impl Locale {
     /// and the total of the page if that is to follow.
     fn hosts_summary(&self, incident: &Incident, has_dates: bool) -> (String, Option<String>) {
         let headline = &incident.headline;
-        let is_single = headline.is_single();
-        let symptom = match (headline.kind, &headline.service) {
-            (IncidentKind::Service, Some(service)) if !is_single => format!("without {service}"),
-            (IncidentKind::Down | IncidentKind::Service, _) => "down".to_owned(),
-            (IncidentKind::Zombie, _) => "alive but not serving".to_owned(),
-            (IncidentKind::Loss, _) if incident.is_of_requests => "failing requests".to_owned(),
-            (IncidentKind::Loss, _) => "losing pings".to_owned(),
-            (IncidentKind::Mtu, _) => "dropping large packets".to_owned(),
-            (
-                IncidentKind::Job
-                | IncidentKind::Partition
-                | IncidentKind::Cluster
-                | IncidentKind::Certificate
-                | IncidentKind::Unwatched
-                | IncidentKind::Unknown,
-                _,
-            ) => "failing".to_owned(),
-            (IncidentKind::Flapping, _) => "flapping".to_owned(),
-            (IncidentKind::Slow, _) => "overloaded".to_owned(),
-            (IncidentKind::Disputed, _) => "only partly reachable".to_owned(),
-        };
         let count = incident
             .recovered
             .map_or(incident.affected, |_| incident.peak);
         let time = self.period(incident, has_dates);
         if headline.kind == IncidentKind::Unwatched {
-            return (
-                format!("{}; {} {time}", headline.lasting_cause(), hosts(count)),
-                None,
-            );
+            let cause = headline.facts.explanation.as_deref();
+            let cause = cause.unwrap_or_else(|| headline.lasting_cause());
+            return (format!("{cause}; {} unwatched {time}", hosts(count)), None);
         }
+        let subject = subject(&headline.scope_text());
         let is_as_paged = incident.timeline.len() <= 1 && incident.recovered.is_none();
         // Hosts often join before Prometheus sends the first page, which still needs the total.
         let has_total = is_as_paged
-            || incident.recovered.is_none() && (headline.count..headline.down).contains(&count);
+            || incident.recovered.is_none()
+                && !has_relapsed(incident)
+                && (headline.count..headline.down).contains(&count);
         let owner = headline.facts.owner.as_ref();
+        let cause = match incident.check_as_cause() {
+            Some(check) => format!("; {check}"),
+            None => current_cause(incident, count),
+        };
         if let Some(owner) = owner.filter(|_| has_total) {
             let is_exact = is_as_paged || headline.down == headline.total;
             let bound = if is_exact { "" } else { "at least " };
             let (down, total) = (number(headline.down), hosts(headline.total));
-            let whole = format!(
-                "{}: {bound}{down} of {total} {symptom} {time}{INCLUDING}{} {owner}",
-                headline.scope,
-                number(count.max(headline.count))
+            let state = state(incident, &format!("{bound}{down} of {total}"));
+            let part = number(count.max(headline.count));
+            return (
+                format!("{subject}: {state} {time}{INCLUDING}{part} {owner}{cause}"),
+                None,
             );
-            return match headline.lasting_cause() {
-                "" => (whole, None),
-                cause => (format!("{whole}, {cause}"), None),
-            };
         }
         let hosts = match headline.scope {
             // Several targets with one address are one host.
-            _ if is_single && incident.evidence.behind == 0 => String::new(),
-            IncidentScope::Target(_) | IncidentScope::Other => format!("{} ", hosts(count)),
+            _ if headline.is_single() && incident.evidence.behind == 0 => String::new(),
+            IncidentScope::Target(_) | IncidentScope::Other => hosts(count),
             // The scope's other hosts may be down too, in the incidents of their owners.
             _ => match owner {
-                Some(owner) => format!("{} {owner} ", hosts(count)),
-                None => format!("{} of {} ", number(count), hosts(headline.total.max(count))),
+                Some(owner) => format!("{} {owner}", hosts(count)),
+                None => format!("{} of {}", number(count), hosts(headline.total.max(count))),
             },
         };
-        let cause = current_cause(headline, count);
-        let cause = incident.check_as_cause().unwrap_or(cause);
-        let scope = headline.scope_text();
-        let among = format!(" ({})", hosts.trim_end());
-        let among = if hosts.is_empty() { "" } else { &among };
-        let measurement = (incident.measurement).filter(|_| headline.scope != IncidentScope::Other);
-        let shows_tally = has_total && measurement.is_none() && !headline.tally.is_empty();
-        let sentence = match measurement {
-            Some(loss @ Measurement::Loss { .. }) => format!(
-                "{scope} {}, {time}{among}",
-                loss.text(incident.is_of_requests)
-            ),
-            Some(measured) => format!("{scope}: {measured}, {time}{among}"),
-            None if cause.is_empty() => {
-                format!("{scope}: {hosts}{symptom} {time}")
-            }
-            None => format!("{scope}: {hosts}{symptom} {time}, {cause}"),
-        };
-        (sentence, shows_tally.then(|| headline.tally.clone()))
+        if let Some(measured) = incident.measurement
+            && headline.scope != IncidentScope::Other
+        {
+            // The figure is that of the fault, which the last hosts may long have left behind.
+            let is_past = is_recovering(incident) && !has_relapsed(incident);
+            let suffering = measured.sentence(&subject, incident.is_of_requests, is_past);
+            let among = if hosts.is_empty() || is_past && incident.recovered.is_none() {
+                String::new()
+            } else {
+                format!(" ({hosts})")
+            };
+            return (format!("{suffering}, {time}{among}"), None);
+        }
+        let state = state(incident, &hosts);
+        (
+            format!("{subject}: {state} {time}{cause}"),
+            tally(headline).filter(|_| has_total),
+        )
     }
+}
+
+/// Returns the value of a `scope` label for people: `web-5` for `target=web/web-5`, and
+/// `app on web-5` for `service=web/web-5/app`.
+pub fn subject(scope: &str) -> String {
+    let without_group = |name| Some(scope.strip_prefix(name)?.split_once('/')?.1);
+    let service = without_group("service=").and_then(|path| path.rsplit_once('/'));
+    match service {
+        Some((host, service)) => format!("{service} on {host}"),
+        None => without_group("target=").unwrap_or(scope).to_owned(),
+    }
+}
+
+/// Returns what is wrong with `hosts`, which is empty for a single host: `81 of 81 hosts down`.
+fn state(incident: &Incident, hosts: &str) -> String {
+    let headline = &incident.headline;
+    let verb = match (end(incident), incident.peak) {
+        (None, _) => "",
+        (Some(_), 2..) if !hosts.is_empty() => "were ",
+        (Some(_), _) => "was ",
+    };
+    let symptom = match (headline.kind, &headline.service) {
+        (IncidentKind::Service, Some(service)) if !headline.is_single() => {
+            let verb = if verb.is_empty() { "" } else { "was " };
+            return format!("{service} {verb}down on {hosts}");
+        }
+        (IncidentKind::Down | IncidentKind::Service, _) => "down",
+        // The cause of a single host says how far it works.
+        (IncidentKind::Zombie, _) if hosts.is_empty() => "not serving",
+        (IncidentKind::Zombie, _) => "not serving (but reachable)",
+        (IncidentKind::Loss, _) if incident.is_of_requests => "failing requests",
+        (IncidentKind::Loss, _) => "losing pings",
+        (IncidentKind::Mtu, _) => "dropping large packets",
+        (
+            IncidentKind::Job
+            | IncidentKind::Partition
+            | IncidentKind::Cluster
+            | IncidentKind::Certificate
+            | IncidentKind::Unwatched
+            | IncidentKind::Unknown,
+            _,
+        ) => "failing",
+        (IncidentKind::Flapping, _) => "flapping",
+        (IncidentKind::Slow, _) => "overloaded",
+        (IncidentKind::Disputed, _) => "reachable only from some places",
+    };
+    let space = if hosts.is_empty() { "" } else { " " };
+    format!("{hosts}{space}{verb}{symptom}")
+}
+
+/// Returns when the symptom ended, unless all members left without a recovery.
+fn end(incident: &Incident) -> Option<u64> {
+    (incident.until()).filter(|_| incident.withdrawn < incident.peak.max(1))
+}
+
+/// Returns whether most members have recovered, and none has left in another way.
+fn is_recovering(incident: &Incident) -> bool {
+    incident.eased.is_some() && incident.withdrawn == 0 && incident.ending != Some(Timing::Usual)
+}
+
+/// Returns whether all members had recovered, and no more than half have failed again since.
+fn has_relapsed(incident: &Incident) -> bool {
+    let mut sizes = incident.timeline.iter().rev().map(|step| step.affected);
+    incident.affected > 0
+        && incident.headline.is_of_hosts()
+        && is_recovering(incident)
+        && sizes.find(|&size| size == 0 || 2 * size > incident.peak) == Some(0)
 }
 
 fn needs_dates(incident: &Incident, now: u64) -> bool {
@@ -286,15 +353,28 @@ pub fn lacks_date(incident: &Incident, now: u64) -> bool {
         && incident.times.first().is_some_and(|start| !start.has_date)
 }
 
-/// Returns what still holds of the cause of an incident that now has `count` hosts.
-fn current_cause(headline: &Headline, count: u32) -> String {
+/// Returns what still holds of the cause of an incident that now has `count` hosts, with the
+/// punctuation before it.
+fn current_cause(incident: &Incident, count: u32) -> String {
+    let headline = &incident.headline;
+    let (facts, label) = (&headline.facts, headline.lasting_cause());
     // Its first hosts no longer stand for an outage that has shrunk, or grown to most of its scope.
     let is_outdated =
         count < headline.count || count >= 2 * headline.count && 2 * count > headline.total;
-    match &headline.facts.named {
-        Some(_) if is_outdated => String::new(),
-        Some(names) if (1..count).contains(&headline.count) => format!("at first {names}"),
-        _ => headline.lasting_cause().to_owned(),
+    match (&facts.named, &facts.explanation) {
+        _ if has_relapsed(incident) || label.is_empty() => String::new(),
+        (Some(_), _) if is_outdated => String::new(),
+        (Some(names), plain) => {
+            let has_grown = (1..count).contains(&headline.count);
+            let lead = if has_grown {
+                "it began with"
+            } else {
+                "affected:"
+            };
+            format!("; {lead} {}", plain.as_ref().unwrap_or(names))
+        }
+        (None, Some(plain)) => format!("; {plain}"),
+        (None, None) => format!(", {label}"),
     }
 }
 
@@ -334,40 +414,77 @@ fn diagnosis(incident: &Incident) -> Option<&'static str> {
     }
 }
 
-/// Returns what became of the members that did not recover.
-fn afterword(incident: &Incident) -> Vec<String> {
+/// Returns what became of the members that did not recover, and the diagnosis. The label `note`
+/// keeps the words of earlier releases.
+fn afterword(incident: &Incident, is_for_note: bool) -> Vec<String> {
     let withdrawn = (incident.withdrawn > 0).then(|| {
         if incident.headline.short_group().is_some() {
             return "the group has not recovered, but is in maintenance or no longer needed"
                 .to_owned();
         }
+        // Releases up to 0.8.0 look for these words.
         let count = number(incident.withdrawn);
         format!("{count} not recovered, but in maintenance or removed")
     });
     let successors = incident.successors.iter().map(|next| {
+        let name = if is_for_note {
+            next.scope.clone()
+        } else {
+            subject(&next.scope)
+        };
         match next.kind.filter(|&kind| kind != incident.headline.kind) {
-            Some(kind) => format!("{} ({})", next.scope, kind.name()),
-            None => next.scope.clone(),
+            Some(kind) => format!("{name} ({})", kind.name()),
+            None => name,
         }
     });
-    let successors: Vec<_> = successors.collect();
-    let successors =
-        (!successors.is_empty()).then(|| format!("continued as {}", successors.join(" and ")));
-    withdrawn.into_iter().chain(successors).collect()
+    let successors = successors.collect::<Vec<_>>().join(" and ");
+    let successors = match incident.successors.len() {
+        0 => None,
+        _ if is_for_note => Some(format!("continued as {successors}")),
+        1 => Some(format!("a separate incident follows for {successors}")),
+        _ => Some(format!("separate incidents follow for {successors}")),
+    };
+    let diagnosis = diagnosis(incident).map(str::to_owned);
+    [withdrawn, successors, diagnosis]
+        .into_iter()
+        .flatten()
+        .collect()
 }
 
-/// Returns the total of a shared scope, with the hosts of one owner if the page is only for those.
-#[doc(hidden)]
-pub fn scope_tally(down: u32, total: u32, part: Option<(u32, &Owner)>) -> String {
-    let part = part.map(|(count, owner)| format!("{INCLUDING}{} {owner}", number(count)));
-    let (down, total) = (number(down), number(total));
-    format!("now {down} of {total} down{}", part.unwrap_or_default())
+impl Headline {
+    /// Adds how many hosts of the scope are down in all. For one host that is its group.
+    #[doc(hidden)]
+    pub fn add_total(&mut self, down: u32, total: u32) {
+        // These words are part of the label `cause`.
+        let rest = match (&self.scope, &self.facts.owner) {
+            (IncidentScope::Target(id), _) => format!(" in {}", id.group),
+            (_, Some(owner)) => format!("{INCLUDING}{} {owner}", number(self.count)),
+            (_, None) => String::new(),
+        };
+        self.add_tally(format!(
+            "now {} of {} down{rest}",
+            number(down),
+            number(total)
+        ));
+        self.facts.tally = Some([down, total]);
+    }
 }
 
-/// Returns the total for the page of a single host.
-#[doc(hidden)]
-pub fn group_tally(down: u32, total: u32, group: &str) -> String {
-    format!("{} in {group}", scope_tally(down, total, None))
+/// Returns the total of a page for people, if it has one.
+fn tally(headline: &Headline) -> Option<String> {
+    let Some([down, total]) = headline.facts.tally else {
+        return Some(headline.tally.clone()).filter(|tally| !tally.is_empty());
+    };
+    let place = match &headline.scope {
+        IncidentScope::Target(id) => format!("in group {}", id.group),
+        _ => "in total".to_owned(),
+    };
+    let verb = if down == 1 { "is" } else { "are" };
+    Some(format!(
+        "{place}, {} of {} {verb} down now",
+        number(down),
+        hosts(total)
+    ))
 }
 
 /// Returns the first `most` names of a list: `web-1, web-2 and 16 more`.
@@ -400,71 +517,4 @@ pub fn hosts(count: u32) -> String {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::{Milestone, Severity};
-
-    /// Returns the sentence of an outage in a site, after it had each of these sizes.
-    fn sentence(cause: &str, tally: &str, sizes: &[u32]) -> String {
-        let locale = Locale {
-            zone: TimeZone::UTC,
-            url: String::new(),
-        };
-        let scope = IncidentScope::label("site", "fra");
-        let mut incident = Incident::new(locale.complete(Headline {
-            total: 337,
-            down: 337,
-            count: sizes[0],
-            cause: format!("{cause}{tally}"),
-            cause_before_tally: Some(cause.to_owned()),
-            tally: tally.to_owned(),
-            facts: crate::legacy::facts(IncidentKind::Down, cause, tally, false),
-            ..Headline::draft(IncidentKind::Down, scope, Severity::Critical, 0, 0)
-        }));
-        for &affected in sizes {
-            incident.timeline.push(Milestone { time: 0, affected });
-            (incident.affected, incident.peak) = (affected, incident.peak.max(affected));
-        }
-        incident.eased = (2 * incident.affected <= incident.peak).then_some(60_000);
-        incident.recovered = incident.eased.filter(|_| incident.affected == 0);
-        locale.describe(&mut incident, "", 60_000);
-        let mut stored = incident.times.clone();
-        stored.retain(|time| incident.summary.contains(&time.text));
-        let known = [Some(0), incident.written_end()];
-        assert_eq!(
-            stored,
-            crate::legacy::times(IncidentKind::Down, &incident.summary, known)
-        );
-        incident
-            .summary
-            .replace(" UTC", "")
-            .replace("site=fra: ", "")
-    }
-
-    #[test]
-    fn names_never_contradict_the_count() {
-        let after = |size| sentence("namely a and 15 more", "", &[16, size]);
-        assert_eq!(
-            [20, 1, 0].map(after),
-            [
-                "20 of 337 hosts down since 00:00, at first a and 15 more",
-                "1 of 337 hosts down since 00:00; 16 at the peak, mostly recovered at 00:01",
-                "16 of 337 hosts down from 00:00 to 00:01, namely a and 15 more",
-            ]
-        );
-    }
-
-    #[test]
-    fn part_of_an_owner_is_never_given_as_the_whole() {
-        let tally = "now 337 of 337 down, including 84 with team=db";
-        assert_eq!(
-            [&[84][..], &[84, 85], &[84, 80], &[84, 0]].map(|sizes| sentence("", tally, sizes)),
-            [
-                "337 of 337 hosts down since 00:00, including 84 with team=db",
-                "337 of 337 hosts down since 00:00, including 85 with team=db",
-                "80 hosts with team=db down since 00:00",
-                "84 hosts with team=db down from 00:00 to 00:01",
-            ]
-        );
-    }
-}
+mod tests;

@@ -3,7 +3,10 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use heartprobe_fleet::Fleet;
-use heartprobe_verdicts::{cause::Cause, check_failure::FailedCheck};
+use heartprobe_verdicts::{
+    cause::{Cause, legacy},
+    check_failure::FailedCheck,
+};
 use probe_common::index::TargetIndex;
 
 use crate::{
@@ -91,9 +94,9 @@ pub trait FleetView {
         false
     }
 
-    /// Returns why a host is unwatched, such as `tun0 is down`.
+    /// Returns why a host is unwatched, such as `tun0 is down`, in the words of the label `cause`.
     fn obstacle(&self, host: TargetIndex) -> Option<String> {
-        Some(self.cause(host)?.to_string())
+        Some(legacy::words(&self.cause(host)?))
     }
 
     /// Returns whether maintenance covers a removed host, or a group, with this key and these labels.

@@ -2,6 +2,7 @@
 
 mod checks;
 mod facts;
+pub mod legacy;
 
 use std::{fmt, net::IpAddr, sync::Arc};
 
@@ -12,6 +13,9 @@ use super::{
     rejection::RejectionReason,
     trace::PathEnd,
 };
+
+/// Precedes the reason why a TCP, TLS or HTTP probe has failed.
+const PROBE_FAILED: &str = "probe failed: ";
 
 /// The cause of a state, with the figures from the moment when the state began. Services are identified by name.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -115,7 +119,7 @@ impl Cause {
     const MAX_FIGURE: u32 = (1 << (Self::BITS - Self::KIND_BITS)) - 1;
 
     /// What [`Cause::WrongKey`] adds to a cause.
-    pub const WRONG_KEY: &str = "heartbeats arrive with an invalid signature";
+    pub const WRONG_KEY: &str = "heartbeats arrive, but are not signed with the monitor's key";
 
     /// Returns whether the cause includes [`Cause::WrongKey`].
     pub fn has_wrong_key(&self) -> bool {
@@ -247,74 +251,76 @@ impl Cause {
     }
 }
 
+/// The sentence for people. Labels and the history keep the words in [`legacy`].
 impl fmt::Display for Cause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let percent = |hundredths: u32| f64::from(hundredths) / 100.0;
         match self {
             Self::NoResult => f.write_str("no result yet"),
-            Self::Renamed => f.write_str("it has a new name"),
+            Self::Renamed => f.write_str("the host was renamed, and keeps its state"),
             Self::Answers => f.write_str("answers in time"),
             Self::Late(ms) => write!(f, "answers late, after {ms} ms"),
-            Self::CpuLoad(load) => write!(f, "its CPU load is {:.1} %", percent(*load)),
-            Self::MemoryUsed(used) => write!(f, "it uses {:.1} % of its memory", percent(*used)),
-            Self::Missed(missed) => write!(f, "{missed} missed in a row"),
+            Self::CpuLoad(load) => write!(f, "CPU load is {:.1} %", percent(*load)),
+            Self::MemoryUsed(used) => write!(f, "{:.1} % of memory is in use", percent(*used)),
+            Self::Missed(missed) => write!(f, "no reply to {}", probes(*missed)),
             Self::Rejected(missed, reason, by) => {
-                write!(f, "{missed} missed in a row; ")?;
-                if let Some(by) = by {
-                    write!(f, "{by} says ")?;
-                }
-                f.write_str(reason.words())
+                let from = by.map(|by| format!(" from {by}")).unwrap_or_default();
+                let (probes, reason) = (probes(*missed), reason.words());
+                write!(f, "no reply to {probes}; ICMP error{from}: {reason}")
             }
             Self::NoNeighbour(missed) => write!(
                 f,
-                "{missed} missed in a row; nobody answers at this address (or its gateway's) on the monitor's own network"
+                "no reply to {}; the host or its gateway does not answer ARP or neighbour discovery", probes(*missed)
             ),
             Self::RepliesOverdue(missed) => write!(
                 f,
-                "{missed} missed in a row; its replies come after timeout"
+                "the host replies too late: {} timed out", probes(*missed)
             ),
-            Self::AnotherHost => f.write_str("another host answers at its address"),
-            Self::PortClosed => f.write_str("the host lives, but nothing answers on its port"),
-            Self::Failed(failure) => write!(f, "the host lives; {failure}"),
+            Self::AnotherHost => f.write_str("another host answers at this address"),
+            Self::PortClosed => f.write_str("the host is reachable, but nothing listens on the probed port"),
+            Self::Failed(failed) if failed.failure == Failure::Elsewhere => f.write_str(
+                "probe failed; other monitors of the cluster probe this host, and only they show the reason",
+            ),
+            Self::Failed(failure) => write!(f, "{PROBE_FAILED}{failure}"),
             Self::PingsBlocked(missed, service) => write!(
                 f,
-                "{missed} missed in a row, but beats of {service} arrive: if this lasts, a firewall or the path blocks pings"
+                "no reply to {}, but heartbeats from {service} arrive; a firewall or a broken path may be blocking the probes", probes(*missed)
             ),
             Self::ServiceSilent(service) => {
-                write!(f, "the host lives, but no beats of {service} arrive")
+                write!(f, "the host is reachable, but {service} sends no heartbeats")
             }
             Self::ServicesDead(services) => write_dead_services(f, services),
-            Self::HostSilent(service) => write!(f, "no beats of {service} arrive"),
+            Self::HostSilent(service) => write!(f, "{service} sends no heartbeats"),
             Self::PingsUnsent => {
-                f.write_str("the monitor cannot send pings there or receive the pongs")
+                f.write_str("problem on the monitor: it cannot send probes to this host, or cannot receive the replies")
             }
-            Self::NameUnresolved => f.write_str("its name does not resolve"),
-            Self::Beats => f.write_str("its beats arrive"),
-            Self::BeatsOverdue => f.write_str("its beats are overdue"),
-            Self::SessionEnded => f.write_str("no beat for its session timeout"),
-            Self::BeatsUnheard => f.write_str("the monitor cannot receive its beats"),
+            Self::NameUnresolved => f.write_str("the host's DNS name does not resolve"),
+            Self::Beats => f.write_str("heartbeats arrive"),
+            Self::BeatsOverdue => f.write_str("heartbeats are overdue"),
+            Self::SessionEnded => f.write_str("no heartbeat for longer than session_timeout"),
+            Self::BeatsUnheard => f.write_str("the monitor cannot receive heartbeats"),
             Self::ReachableFrom(some, all) => write!(f, "reachable from {some} of {all} monitors"),
             Self::TooFewHeard(some, all) => write!(
                 f,
-                "too few monitors are heard to call it dead: {some} of {all}"
+                "may be dead, but too few monitors are in contact to confirm that (only {some} of {all})"
             ),
             Self::TooFewJudge(some, all) => write!(
                 f,
-                "too few monitors can tell whether it is dead: {some} of {all}"
+                "may be dead, but too few monitors can check the host (only {some} of {all})"
             ),
             Self::FailureReported(service) => write!(f, "{service} reported failure"),
             Self::RestartAnnounced => f.write_str("a restart was announced"),
             Self::ReachedFrom(hosts) => {
                 let hosts = list(hosts).unwrap_or_else(|| "other hosts".to_owned());
-                write!(f, "reached from {hosts}, not from here")
+                write!(f, "this monitor cannot reach the host, but {hosts} can")
             }
             Self::KnownAlive => {
-                f.write_str("no monitor reaches it, but other hosts do, or its beats arrive")
+                f.write_str("no monitor can reach the host, but other hosts or its heartbeats show that it is alive")
             }
             Self::Behind(parent) if parent.is_empty() => f.write_str("behind a dead parent"),
             Self::Behind(parent) => write!(f, "behind {parent}, which is dead"),
             Self::MassFailure(failure) if failure.is_empty() => {
-                f.write_str("silent together with many others")
+                f.write_str("stopped answering at the same time as many other hosts")
             }
             Self::MassFailure(text) => f.write_str(text),
             Self::Discovered => f.write_str("added by discovery"),
@@ -328,18 +334,30 @@ impl fmt::Display for Cause {
     }
 }
 
-/// Released monitors know a dead service by the start of the one sentence or the end of the other,
-/// so the silent services come first.
+fn probes(missed: u32) -> String {
+    match missed {
+        1 => "1 probe".to_owned(),
+        _ => format!("{missed} probes in a row"),
+    }
+}
+
 fn write_dead_services(f: &mut fmt::Formatter<'_>, services: &[DeadService]) -> fmt::Result {
-    let names = |has_failed| {
-        let alike = (services.iter()).filter(|service| service.has_failed == has_failed);
-        let names: Vec<_> = alike.map(|service| service.name.clone()).collect();
-        list(&names).map(Arc::from)
-    };
-    let silent = names(false).map(Cause::ServiceSilent);
-    let failed = names(true).map(Cause::FailureReported);
-    let parts: Vec<_> = silent.iter().chain(&failed).map(Cause::to_string).collect();
+    let [silent, failed] = silent_and_failed(services);
+    let verb = if silent.len() == 1 { "sends" } else { "send" };
+    let silent = list(&silent);
+    let silent =
+        silent.map(|names| format!("the host is reachable, but {names} {verb} no heartbeats"));
+    let failed = list(&failed).map(|names| Cause::FailureReported(names.into()).to_string());
+    let parts: Vec<_> = silent.into_iter().chain(failed).collect();
     f.write_str(&parts.join("; "))
+}
+
+/// Returns the names of the services that fell silent, and of those that reported a failure.
+fn silent_and_failed(services: &[DeadService]) -> [Vec<Arc<str>>; 2] {
+    [false, true].map(|has_failed| {
+        let alike = (services.iter()).filter(|service| service.has_failed == has_failed);
+        alike.map(|service| service.name.clone()).collect()
+    })
 }
 
 /// Returns `a, b and c`; `None` without names.
@@ -405,7 +423,7 @@ mod tests {
         let router = [10, 0, 0, 1].into();
         assert_eq!(
             Cause::Rejected(3, RejectionReason::Host, Some(router)).to_string(),
-            "3 missed in a row; 10.0.0.1 says host unreachable"
+            "no reply to 3 probes in a row; ICMP error from 10.0.0.1: host unreachable"
         );
     }
 
@@ -415,14 +433,17 @@ mod tests {
             let hosts = hosts.iter().map(|&host| host.into()).collect();
             Cause::ReachedFrom(hosts).to_string()
         };
-        assert_eq!(told(&["db-1"]), "reached from db-1, not from here");
+        assert_eq!(
+            told(&["db-1"]),
+            "this monitor cannot reach the host, but db-1 can"
+        );
         assert_eq!(
             told(&["db-1", "web-7"]),
-            "reached from db-1 and web-7, not from here"
+            "this monitor cannot reach the host, but db-1 and web-7 can"
         );
         assert_eq!(
             told(&["a", "b", "c"]),
-            "reached from a, b and c, not from here"
+            "this monitor cannot reach the host, but a, b and c can"
         );
     }
 }

@@ -206,7 +206,10 @@ impl fmt::Display for PathEnd {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Start(before) => {
-                write!(f, "no router on the path answers; before, {before} did")
+                write!(
+                    f,
+                    "no router on the path answers; when the path worked, the first hop was {before}"
+                )
             }
             Self::After {
                 router,
@@ -215,7 +218,10 @@ impl fmt::Display for PathEnd {
             } => {
                 write!(f, "the path ends after {router}, hop {hop}")?;
                 if let Some((hops, next)) = before {
-                    write!(f, " of {hops}; before, it went on to {next}")?;
+                    write!(
+                        f,
+                        " of {hops}; when the path worked, the next hop was {next}"
+                    )?;
                 }
                 Ok(())
             }
@@ -394,12 +400,12 @@ mod tests {
             (
                 &[1][..],
                 Some(&[1, 2, 3][..]),
-                "the path ends after 10.0.0.1, hop 1 of 4; before, it went on to 10.0.0.2",
+                "the path ends after 10.0.0.1, hop 1 of 4; when the path worked, the next hop was 10.0.0.2",
             ),
             (
                 &[1],
                 Some(&[1, 0, 3]),
-                "the path ends after 10.0.0.1, hop 1 of 4; before, it went on to 10.0.0.3",
+                "the path ends after 10.0.0.1, hop 1 of 4; when the path worked, the next hop was 10.0.0.3",
             ),
             (
                 &[1, 2],
@@ -414,7 +420,7 @@ mod tests {
             (
                 &[1, 3],
                 Some(&[1, 2, 3, 4]),
-                "the path ends after 10.0.0.3, hop 3 of 5; before, it went on to 10.0.0.4",
+                "the path ends after 10.0.0.3, hop 3 of 5; when the path worked, the next hop was 10.0.0.4",
             ),
             (&[1, 0, 3], None, "the path ends after 10.0.0.3, hop 3"),
             (
@@ -425,7 +431,7 @@ mod tests {
             (
                 &[],
                 Some(&[1, 2]),
-                "no router on the path answers; before, 10.0.0.1 did",
+                "no router on the path answers; when the path worked, the first hop was 10.0.0.1",
             ),
         ] {
             assert_eq!(told(now, before).as_deref(), Some(expected));

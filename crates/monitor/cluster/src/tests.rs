@@ -155,11 +155,11 @@ fn undecided_death_has_a_reason() {
     for (of, why) in [
         (
             [dead, None, None],
-            "too few monitors are heard to call it dead: 1 of 3",
+            "may be dead, but too few monitors are in contact to confirm that (only 1 of 3)",
         ),
         (
             [dead, unknown, unknown],
-            "too few monitors can tell whether it is dead: 1 of 3",
+            "may be dead, but too few monitors can check the host (only 1 of 3)",
         ),
     ] {
         let opinions = opinions(of);

@@ -4,9 +4,6 @@
 
 use heartprobe_verdicts::cause::{CauseFacts, CauseKind};
 
-/// Follows a failed check in the event of a zombie, so that older releases see a dead service.
-pub const DEAD_SERVICE_ENDING: &str = "; the agent reported failure";
-
 /// The causes that are known by how they begin.
 const BEGINNINGS: [(&str, CauseKind); 9] = [
     ("maintenance has ended", CauseKind::MaintenanceEnds),
@@ -54,7 +51,7 @@ fn maintenance(until: &str) -> Option<CauseFacts> {
 
 #[test]
 fn older_releases_read_the_same_from_the_words() {
-    use heartprobe_verdicts::{cause::Cause, verdict::State};
+    use heartprobe_verdicts::verdict::State;
 
     use crate::{PastEvent, facts::tests::events};
 
@@ -89,5 +86,5 @@ fn older_releases_read_the_same_from_the_words() {
         };
         assert_eq!(meaning(&old), meaning(&event), "{}", event.cause);
     }
-    assert_eq!(facts(&Cause::Missed(3).to_string()), CauseFacts::default());
+    assert_eq!(facts("3 missed in a row"), CauseFacts::default());
 }

@@ -9,7 +9,7 @@ use std::{
 use heartprobe_fleet::{ServiceId, TargetId};
 use heartprobe_live::events::{Event, Subject};
 use heartprobe_verdicts::{
-    cause::{Cause, CauseFacts},
+    cause::{Cause, CauseFacts, CauseKind, legacy},
     verdict::State,
 };
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -63,7 +63,7 @@ pub struct PastEvent {
     pub from: Option<State>,
     /// The new state; `null`: it is no longer configured.
     pub to: Option<State>,
-    /// Why, for people.
+    /// Why, in the words that older releases parse. People get [`Self::explanation`].
     pub cause: Box<str>,
     /// Why, for programs.
     #[serde(default, with = "crate::facts::only_in_json")]
@@ -72,7 +72,21 @@ pub struct PastEvent {
 
 impl Serialize for PastEvent {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        Self::serialize(self, to)
+        #[derive(Serialize)]
+        struct Explained<'a> {
+            #[serde(flatten, serialize_with = "PastEvent::serialize")]
+            event: &'a PastEvent,
+            explanation: String,
+        }
+        if !to.is_human_readable() {
+            return Self::serialize(self, to);
+        }
+        let explanation = self.explanation();
+        Explained {
+            event: self,
+            explanation,
+        }
+        .serialize(to)
     }
 }
 
@@ -104,13 +118,9 @@ impl PastEvent {
         change: [Option<State>; 2],
         cause: &Cause,
     ) -> Self {
-        let mut text = cause.to_string();
-        if change[1] == Some(State::Zombie) && !cause.checks().is_empty() {
-            text.push_str(crate::legacy::DEAD_SERVICE_ENDING);
-        }
         Self {
             facts: cause.facts(),
-            ..Self::with_text(id, time, subject, change, text)
+            ..Self::with_text(id, time, subject, change, legacy::words(cause))
         }
     }
 
@@ -138,6 +148,26 @@ impl PastEvent {
             cause: cause.into(),
             facts: CauseFacts::default(),
         }
+    }
+
+    /// Returns the cause for people.
+    pub fn explanation(&self) -> String {
+        let checks = &self.facts.checks;
+        // As in a verdict, a failed check takes the place of the words that its service is dead.
+        let is_replaced = !checks.is_empty()
+            && self.facts.names.len() <= checks.len()
+            && (self.facts.kind.is_of_services()
+                || matches!(
+                    self.facts.kind,
+                    CauseKind::SessionEnded | CauseKind::HostSilent
+                ));
+        let cause = (!is_replaced).then(|| legacy::reword(&self.cause));
+        let checks = checks.iter().map(ToString::to_string);
+        cause
+            .into_iter()
+            .chain(checks)
+            .collect::<Vec<_>>()
+            .join("; ")
     }
 
     /// Returns the target or service that changed.

@@ -24,7 +24,10 @@ use heartprobe_os::{
     threads,
 };
 use heartprobe_time::Moment;
-use heartprobe_verdicts::{cause::Cause, verdict::State};
+use heartprobe_verdicts::{
+    cause::{Cause, legacy},
+    verdict::State,
+};
 use prometheus::IntGauge;
 use tokio::{
     runtime,
@@ -342,7 +345,7 @@ impl Recorder {
             let target = fleet.find(event.subject().target());
             let target = target.and_then(|index| fleet.target(index));
             if target.is_some_and(|target| target.origin == Origin::Listed) {
-                event.cause = Cause::Discovered.to_string().into();
+                event.cause = legacy::words(&Cause::Discovered).into();
                 event.facts = Cause::Discovered.facts();
             }
         }

@@ -77,7 +77,7 @@ pub async fn print(api: &ApiClient, story: &Story) -> anyhow::Result<()> {
                     incident.summary
                 ))?;
             }
-            open_scopes.insert(incident.id, incident.scope);
+            open_scopes.insert(incident.id, incident.subject);
         }
         for scope in ended.values() {
             print(&format!("    resolved: {scope}"))?;

@@ -4,7 +4,7 @@ use std::fmt;
 
 use heartprobe_incidents::{
     Reference,
-    text::{hosts, number},
+    text::{hosts, number, subject},
 };
 use heartprobe_values::table::{Alignment, write_table};
 use heartprobe_web::api::incidents::{IncidentDetail, IncidentMember};
@@ -44,7 +44,9 @@ pub(super) fn text(incident: &IncidentDetail, now: &ZonedDateTime) -> String {
 fn facts(incident: &IncidentDetail, now: &ZonedDateTime) -> Vec<[String; 2]> {
     let (report, evidence) = (&incident.report, &incident.report.evidence);
     let references = |all: &[Reference]| {
-        let all = all.iter().map(|one| format!("{} ({})", one.scope, one.id));
+        let all = all
+            .iter()
+            .map(|one| format!("{} ({})", subject(&one.scope), one.id));
         Some(all.collect::<Vec<_>>().join(", "))
     };
     let parent = evidence.parent.as_ref().map(|parent| {
@@ -79,6 +81,7 @@ fn facts(incident: &IncidentDetail, now: &ZonedDateTime) -> Vec<[String; 2]> {
                 .map(|tried| tried.sentence(|time| local(time, now).strftime("%R").to_string())),
         ),
         ("id", Some(report.id.clone())),
+        ("scope", Some(report.scope.clone())),
         ("kind", Some(report.kind.name().to_owned())),
         (
             "rule",
@@ -195,6 +198,7 @@ mod tests {
 
 first step     Check tor-r7.
 id             a1
+scope          rack=r7
 kind           down
 when           since 05:26
 affected       80 now, 80 at most

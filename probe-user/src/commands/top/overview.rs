@@ -162,7 +162,7 @@ pub fn draw_events(frame: &mut Frame<'_>, area: Rect, answer: &TopAnswer, cursor
             } else {
                 vec![state(from), " → ".into(), state(to)]
             }),
-            fitted(Line::from(&*event.cause), rest),
+            fitted(Line::from(event.explanation()), rest),
         ])
     });
     let widths = widths.map(Constraint::Length).into_iter();

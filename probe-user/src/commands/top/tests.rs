@@ -125,7 +125,7 @@ fn unannounced_hosts_and_wholly_dead_groups_come_first() {
         "●x✖!",
         "!dead",
         "late",
-        "Not announced yet",
+        "No alert yet",
         "fresh",
         "stale",
     ];

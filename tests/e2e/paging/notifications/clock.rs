@@ -87,8 +87,8 @@ fn hosts_that_die_during_a_restart_page_although_their_list_is_late() {
     receivers.expect(
         "firing",
         &[
-            "rack=r04: 9 of 9 hosts down, including 1 with team=net, namely tor-r04",
-            "rack=r04: 9 of 9 hosts down, including 8 without team, behind tor-r04",
+            "rack=r04: 9 of 9 hosts down, including 1 with team=net; affected: tor-r04",
+            "rack=r04: 9 of 9 hosts down, including 8 without team; behind tor-r04, which failed",
         ],
     );
 
@@ -101,10 +101,10 @@ fn hosts_that_die_during_a_restart_page_although_their_list_is_late() {
     fs::write(&file, list).unwrap();
     // With durations divided by 30, the restart itself may page.
     let has_paged = || {
-        receivers.of("pager").iter().any(|own| {
-            own.text
-                .starts_with(&format!("target=db/{}: down", host(1, 2)))
-        })
+        receivers
+            .of("pager")
+            .iter()
+            .any(|own| own.text.starts_with(&format!("{}: down", host(1, 2))))
     };
     assert!(
         eventually(WITHIN, has_paged),
@@ -144,27 +144,27 @@ fn no_switch_sidecar_or_known_dead_service_hides_a_later_failure() {
     let _daemon = Daemon::run_in(files, &net.monitor, &config);
     let _alerting = start_alerting(&net, fleet.targets() + 1);
     fleet.kill(&host(0, 250));
-    receivers.expect_page("target=switch/tor-r00: down");
+    receivers.expect_page("tor-r00: down");
 
-    let target = format!("target=sql/{HOST}");
+    let target = HOST;
     drop((shipper, exporter));
     receivers.expect_page(&format!(
-        "{target}: alive but not serving, exporter and shipper are dead"
+        "{target}: not serving; the services exporter and shipper are down"
     ));
     drop(postgres);
     receivers.expect_page(&format!(
-        "{target}: alive but not serving, postgres is dead"
+        "{target}: not serving; the service postgres is down"
     ));
     let postgres = beat("postgres");
-    receivers.expect_resolved(&[&target]);
+    receivers.expect_resolved(&[target]);
     fleet.revive(&host(0, 250));
-    receivers.expect_resolved(&["target=switch/tor-r00"]);
+    receivers.expect_resolved(&["tor-r00"]);
 
     printed(
         &net.monitor,
         "maintenance add sql --until-up --reason later",
     );
-    receivers.expect_resolved(&[&target]);
+    receivers.expect_resolved(&[target]);
     drop(postgres);
     fleet.lose(&format!("ip daddr {HOST}"), 100);
     receivers.expect_page(&format!("{target}: down"));
@@ -195,7 +195,7 @@ fn maintenance_ends_the_pages_of_groups_that_have_lost_their_hosts() {
 
     // One known dead host does not excuse the loss of the others.
     fleet.kill(&host(1, 2));
-    receivers.expect_page("target=db/");
+    receivers.expect_page(&format!("{}: down", host(1, 2)));
     printed(
         &net.monitor,
         "maintenance add db --until-up --reason broken",

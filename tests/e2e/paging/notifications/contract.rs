@@ -53,11 +53,11 @@ fn neither_backoff_nor_inventory_nor_maintenance_hides_an_outage() {
 
     // A rack comes back, and another one dies. That is the third page for each group.
     fleet.kill(&rack(7));
-    receivers.expect_page("rack=r07: 81 of 81 hosts down, behind tor-r07");
+    receivers.expect_page("rack=r07: 81 of 81 hosts down; behind tor-r07, which failed");
     fleet.revive(&rack(7));
     receivers.expect_resolved(&["rack=r07"]);
     fleet.kill(&rack(5));
-    receivers.expect_page("rack=r05: 81 of 81 hosts down, behind tor-r05");
+    receivers.expect_page("rack=r05: 81 of 81 hosts down; behind tor-r05, which failed");
 
     // Replicas reboot and wait, but their primary does not.
     let replicas = [1, 2].map(|rack| host(rack, 6));
@@ -72,7 +72,7 @@ fn neither_backoff_nor_inventory_nor_maintenance_hides_an_outage() {
     );
     fleet.kill(PRIMARY);
     receivers.expect_page(&format!(
-        "target=db/{PRIMARY}: down, 3 missed in a row; now 29 of 800 down in db"
+        "{PRIMARY}: down; no reply to 3 probes in a row; in group db, 29 of 800 hosts are down now"
     ));
 
     // Discovery drops the primary for a moment, and then its group is renamed.
@@ -114,5 +114,5 @@ fn neither_backoff_nor_inventory_nor_maintenance_hides_an_outage() {
     until_field(&daemon, "new/198.19.99.2", "/state", Some("dead"));
     receivers.expect_nothing();
     printed(&net.monitor, "maintenance end new");
-    receivers.expect_page("target=new/198.19.99.2: down");
+    receivers.expect_page("198.19.99.2: down");
 }

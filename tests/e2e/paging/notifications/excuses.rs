@@ -37,14 +37,14 @@ fn database_pages_behind_a_switch_that_only_ignores_pings_in_its_window() {
     daemon.until_targets(2, "dead", WITHIN);
     let database = host(0, 2);
     fleet.kill(&database);
-    receivers.expect_page(&format!("target=db/{database}: down"));
+    receivers.expect_page(&format!("{database}: down"));
 
     let outages = |rack| {
         daemon.json(&format!("report?group=db&label=rack={rack}"))["groups"][0]["outages"].take()
     };
     assert!(eventually(WITHIN, || outages("r00") == 1 && outages("r01") == 0));
     fleet.revive(&database);
-    receivers.expect_resolved(&[&format!("target=db/{database}")]);
+    receivers.expect_resolved(&[&database]);
     receivers.expect_nothing();
 }
 

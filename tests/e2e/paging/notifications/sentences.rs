@@ -45,7 +45,7 @@ fn outage_that_is_over_before_the_first_scrape_pages_with_its_true_count() {
         scrape.sum("heartprobe_incident_affected", &[]) == 1
     });
     let _alerting = start_alerting(&net, fleet.targets());
-    receivers.expect_page("fleet: 4 of 57 hosts down, namely ");
+    receivers.expect_page("fleet: 4 of 57 hosts were down; affected: ");
 }
 
 #[test]

@@ -47,7 +47,7 @@ fn site_pages_once_although_the_scrape_of_details_fails() {
         start_alerting_with_jobs(&net, fleet.targets(), &jobs);
 
     fleet.kill(&host(1, 1));
-    receivers.expect_page("target=web/198.19.32.1: down");
+    receivers.expect_page("198.19.32.1: down");
     // Each series exists once, with the labels that a single job gives it.
     let joined = "heartprobe_target_up{job='heartprobe'} * on (job, instance) \
                   group_left () heartprobe_monitor_info";

@@ -97,14 +97,19 @@ struct Reading<'a> {
 impl<'a> Reading<'a> {
     fn new((time, text): &'a Page) -> Self {
         let (scope, rest) = text.split_once(": ").unwrap();
-        let rest = rest.split("; ").next().unwrap();
-        let is_single = scope.starts_with("target=") || scope.starts_with("service=");
-        let names = match rest.split_once("namely ").or(rest.split_once("newest: ")) {
-            _ if is_single => scope.split('/').nth(1).unwrap(),
-            Some((_, names)) if names.ends_with(" more") => names.rsplit_once(" and ").unwrap().0,
-            names => names.map_or("", |(_, names)| names),
+        let is_single = !scope.contains('=') && !["fleet", "other"].contains(&scope);
+        let names = rest
+            .split_once("; affected: ")
+            .or(rest.split_once("; newest: "));
+        let names = match names.and_then(|(_, names)| names.split("; ").next()) {
+            _ if is_single => scope.rsplit(' ').next().unwrap(),
+            Some(names) if names.ends_with(" more") => names.rsplit_once(" and ").unwrap().0,
+            names => names.unwrap_or_default(),
         };
-        let count = rest.split(' ').next().unwrap().replace(',', "").parse();
+        let state = rest.split("; ").next().unwrap();
+        let count = state
+            .split(' ')
+            .find_map(|word| word.replace(',', "").parse().ok());
         Self {
             time: *time,
             text,
@@ -119,10 +124,10 @@ impl<'a> Reading<'a> {
 
     /// Returns whether its hosts are half of those that other outages had left of its scope.
     fn is_half_of_the_rest(&self) -> bool {
-        let total = self
-            .text
-            .split_once("now ")
-            .map_or("", |(_, total)| total)
+        let total = self.text.rsplit("; ").next().unwrap();
+        let total = total
+            .strip_suffix(" down now")
+            .unwrap_or_default()
             .replace(',', "");
         let numbers: Vec<usize> = total
             .split(' ')

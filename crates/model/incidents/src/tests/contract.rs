@@ -142,8 +142,7 @@ impl History {
                 peers: &peers,
             });
             for opened in &changes.opened {
-                let passed_on = super::release::passed_on_by_older_release(&opened.headline);
-                assert_eq!(passed_on, opened.headline, "words and facts differ");
+                super::release::assert_words_give_the_facts(&opened.headline);
             }
             for own in changes.opened.iter().chain(&changes.ended) {
                 let (
@@ -170,6 +169,8 @@ impl History {
             kind: incident.headline.kind.name(),
             is_critical: incident.headline.severity == Severity::Critical,
             owner: incident.headline.labels.get("team").cloned(),
+            scope: incident.headline.scope_text(),
+            cause: incident.headline.cause.clone(),
             text: incident.summary.clone(),
             hosts: incident
                 .keys
@@ -207,6 +208,6 @@ fn checker_notices_a_breach_of_each_rule() {
     notices("rule 2", |history| history.fleet.extra_waits = [0, 15]);
     notices("rule 3", |history| history.settings.topology.clear());
     notices("rule 4", |history| {
-        history.garble = |page| page.text = page.text.replace("now ", "#");
+        history.garble = |page| page.text = page.text.replace(", ", ", #");
     });
 }

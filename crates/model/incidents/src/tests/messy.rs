@@ -87,9 +87,8 @@ impl Trial {
         let opened = opened.filter(|incident| incident.headline.severity == severity);
         opened
             .map(|own| {
-                let text = own.summary.strip_suffix(&own.headline.tally).unwrap();
-                text.trim_end_matches([',', ';', ' '])
-                    .replace(&format!(" since {}", own.headline.since_text), "")
+                let text = own.lasting_summary.as_ref().unwrap_or(&own.summary);
+                text.replace(&format!(" since {}", own.headline.since_text), "")
             })
             .collect()
     }
@@ -128,8 +127,8 @@ fn rack_pages_with_its_switch_however_long_after_its_first_hosts() {
         assert_eq!(
             trial.run_until(30 * DAY).pages(),
             [
-                "rack=7: 4 of 20 hosts down, namely 141, 142, 143 and 144",
-                "rack=7: 16 of 20 hosts down, behind 140"
+                "rack=7: 4 of 20 hosts down; affected: 141, 142, 143 and 144",
+                "rack=7: 16 of 20 hosts down; behind 140, which failed"
             ]
         );
         let [(_, first), (paged, second)] = &trial.opened[..] else {
@@ -212,7 +211,7 @@ fn hosts_that_share_nothing_but_the_second_are_one_page() {
     trial.kill((0..54).step_by(3), MINUTE);
     assert_eq!(
         trial.run_until(DAY).pages(),
-        ["fleet: 18 of 54 hosts down, namely 0, 3, 6, 9, 12, 15, 18, 21 and 10 more"]
+        ["fleet: 18 of 54 hosts down; affected: 0, 3, 6, 9, 12, 15, 18, 21 and 10 more"]
     );
 }
 
@@ -227,7 +226,7 @@ fn targets_with_one_address_die_together() {
     trial.kill([5, 1_001, 2_002], MINUTE);
     // It misses its first ping just before the page.
     trial.kill([2_503], MINUTE + 8);
-    assert_eq!(trial.run_until(DAY).pages(), ["target=all/1001: down"]);
+    assert_eq!(trial.run_until(DAY).pages(), ["1001: down"]);
     assert_eq!(trial.replay.open()[0].affected, 4);
 }
 
@@ -244,9 +243,10 @@ fn new_death_is_named_however_many_hosts_are_down() {
             .map(str::to_owned)
             .collect::<Vec<_>>()
     };
-    assert!((0..3_000).all(|number| {
-        pages[number as usize].starts_with(&format!("target=all/{}:", host(number)))
-    }));
+    assert!(
+        (0..3_000)
+            .all(|number| { pages[number as usize].starts_with(&format!("{}:", host(number))) })
+    );
     let overflow: Vec<_> = pages[3_000..]
         .iter()
         .map(|page| page.split_once("newest: ").unwrap().1.to_owned())
@@ -266,11 +266,11 @@ fn site_is_listed_with_its_real_times_if_one_host_stays_down() {
     trial.run_until(DAY);
     assert_eq!(
         trial.ended[0].summary,
-        "site=0: 1,000 of 1,000 hosts down from 00:10 UTC to 00:15 UTC; continued as target=all/505"
+        "site=0: 1,000 of 1,000 hosts were down from 00:10 UTC to 00:15 UTC; a separate incident follows for 505"
     );
     assert_eq!(
         trial.replay.open()[0].summary,
-        "target=all/505: down since 00:10 UTC, now 1 of 3,000 down in all"
+        "505: down since 00:10 UTC; in group all, 1 of 3,000 hosts is down now"
     );
 }
 
@@ -363,8 +363,8 @@ fn power_cut_with_a_slow_recovery_pages_three_times() {
         pages,
         [
             "rack=2: 20 of 20 hosts down",
-            "fleet: 2 of 200 hosts down, namely 7 and 150",
-            "rack=2: 2 of 20 hosts down, namely 58 and 59"
+            "fleet: 2 of 200 hosts down; affected: 7 and 150",
+            "rack=2: 2 of 20 hosts down; affected: 58 and 59"
         ]
     );
     assert_eq!(trial.replay.open(), []);

@@ -95,7 +95,7 @@ fn page_of_a_backoff_first_names_the_host_that_stayed_down() {
     }
     trial.kill([2_995], 10 * MINUTE + 30);
     let pages = trial.run_until(DAY).pages();
-    assert!(pages[3].contains("namely 2995, "), "{pages:#?}");
+    assert!(pages[3].contains("affected: 2995, "), "{pages:#?}");
 }
 
 #[test]
@@ -111,7 +111,7 @@ fn page_of_a_patch_night_names_the_stuck_host_first_and_last() {
     trial.kill([199], MINUTE);
     let pages = trial.run_until(MINUTE + 4 * 92).pages();
     assert!(
-        pages.len() == 1 && pages[0].contains("namely 199, "),
+        pages.len() == 1 && pages[0].contains("affected: 199, "),
         "{pages:#?}"
     );
     let open = trial.replay.open();
@@ -159,7 +159,7 @@ fn alert_keeps_firing_through_changes_of_the_inventory() {
     let [open] = &trial.replay.open()[..] else {
         panic!("{:?}", trial.ended)
     };
-    assert_eq!(open.summary, "target=all/7: down since 00:01 UTC");
+    assert_eq!(open.summary, "7: down since 00:01 UTC");
     assert_eq!(open.members[0].to_string(), "new seven");
 }
 
@@ -314,7 +314,10 @@ fn each_dead_host_says_whether_it_has_paged() {
     let (paged, waiting) = (paged.unwrap(), waiting.unwrap());
     assert_eq!((up, paged.state), (None, PagingState::Paged));
     assert_eq!(paged.incident.unwrap().headline, world.pages[0].headline);
-    assert_eq!(waiting.reason, "group all is in backoff after three pages");
+    assert_eq!(
+        waiting.reason,
+        "group all has alerted three times recently, so its next alert waits longer (incident_backoff)"
+    );
     world.run(10 * MINUTE);
     let page = &world.pages[3].headline;
     assert_eq!(page.rule, Rule::Backoff);
@@ -378,7 +381,7 @@ fn start_without_history_names_a_few_hosts() {
     trial.kill([1, 2_500], 0);
     assert_eq!(
         trial.run_until(DAY).pages(),
-        ["fleet: 2 of 3,000 hosts down, no answer yet from 1 and 2500"]
+        ["fleet: 2 of 3,000 hosts down; 1 and 2500 had never answered"]
     );
 }
 

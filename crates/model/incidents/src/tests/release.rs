@@ -91,12 +91,19 @@ fn saved_incidents_hide_newer_kinds_and_lose_only_unknown_ones() {
 }
 
 /// Returns a headline as it returns from a monitor of a release without facts.
-pub fn passed_on_by_older_release(headline: &Headline) -> Headline {
+fn passed_on_by_older_release(headline: &Headline) -> Headline {
     let mut stored = json!(headline);
     for field in ["facts", "cause_before_tally"] {
         stored.as_object_mut().unwrap().remove(field);
     }
     serde_json::from_value(stored).unwrap()
+}
+
+/// Asserts that the words of a headline say all that code reads from its facts.
+pub fn assert_words_give_the_facts(headline: &Headline) {
+    let mut expected = headline.clone();
+    (expected.facts.explanation, expected.facts.tally) = (None, None);
+    assert_eq!(passed_on_by_older_release(headline), expected);
 }
 
 #[test]

@@ -66,7 +66,7 @@ fn stale_inventory_is_one_ticket_and_hides_no_death() {
             .for_each(|(step, host)| trial.kill([host], 3 * step * MINUTE));
         assert_eq!(
             trial.run_until(DAY).pages(),
-            later.map(|host| format!("target=all/{host}: down"))
+            later.map(|host| format!("{host}: down"))
         );
         assert_eq!(
             trial.messages(Severity::Warning),
@@ -81,9 +81,9 @@ fn typos_and_scopes_that_never_answer_page() {
     assert_eq!(
         trial.run_until(DAY).pages(),
         [
-            "rack=7: 20 of 20 hosts down, behind 140",
-            "target=all/505: down",
-            "target=all/1505: down"
+            "rack=7: 20 of 20 hosts down; behind 140, which failed",
+            "505: down",
+            "1505: down"
         ]
     );
 }
@@ -97,7 +97,7 @@ fn stale_host_that_answers_and_dies_pages() {
     );
     trial.kill([500, 1_000, 2_000], MINUTE);
     trial.kill([7], 11 * MINUTE);
-    assert_eq!(trial.run_until(DAY).pages(), ["target=all/7: down"]);
+    assert_eq!(trial.run_until(DAY).pages(), ["7: down"]);
     assert_eq!(trial.replay.open()[0].successors, []);
 }
 

@@ -26,7 +26,7 @@ fn rack_is_one_incident_within_22_seconds_that_names_its_switch() {
     };
     assert_eq!(
         page.summary,
-        "rack=7: 20 of 20 hosts down since 00:00 UTC, behind 140"
+        "rack=7: 20 of 20 hosts down since 00:00 UTC; behind 140, which failed"
     );
     assert_eq!(page.evidence.behind, 19);
     assert_eq!(
@@ -83,8 +83,8 @@ fn members_that_stay_down_get_their_own_incidents_first() {
     );
     let summary = &world.monitors[0].ended[0].summary;
     assert!(
-        summary.starts_with("site=0: 1,000 of 1,000 hosts down from ")
-            && summary.ends_with("; continued as rack=7 and target=all/505"),
+        summary.starts_with("site=0: 1,000 of 1,000 hosts were down from ")
+            && summary.ends_with("; separate incidents follow for rack=7 and 505"),
         "{summary}"
     );
 }

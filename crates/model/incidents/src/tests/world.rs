@@ -419,8 +419,7 @@ impl World {
             );
         }
         for opened in changes.opened {
-            let passed_on = super::release::passed_on_by_older_release(&opened.headline);
-            assert_eq!(passed_on, opened.headline, "words and facts differ");
+            super::release::assert_words_give_the_facts(&opened.headline);
             if !self
                 .pages
                 .iter()

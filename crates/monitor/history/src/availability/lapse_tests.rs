@@ -35,13 +35,13 @@ impl Trial {
         }
     }
 
-    fn then(mut self, state: State, cause: &dyn ToString, seconds: u64) -> Self {
+    fn then(mut self, state: State, cause: &Cause, seconds: u64) -> Self {
         let host = Subject::Target(TargetId {
             group: "web".into(),
             target: "a".into(),
         });
         let change = [self.state.replace(state), Some(state)];
-        let event = PastEvent::with_text(1, self.now, &host, change, cause.to_string());
+        let event = PastEvent::new(1, self.now, &host, change, cause);
         self.records.push(Record::Event(event));
         self.now += seconds * 1_000;
         self

@@ -408,12 +408,11 @@ fn causes_that_cut_hosts_off_are_recognised() {
         Cause::Behind("".into()),
         Cause::MassFailure("".into()),
     ];
-    assert!(
-        failures
-            .iter()
-            .chain(&others)
-            .all(|cause| crate::legacy::facts(&cause.to_string()).kind.is_cut_off())
-    );
+    assert!(failures.iter().chain(&others).all(|cause| {
+        crate::legacy::facts(&heartprobe_verdicts::cause::legacy::words(cause))
+            .kind
+            .is_cut_off()
+    }));
     assert!(
         [
             Cause::PingsUnsent,
@@ -421,6 +420,10 @@ fn causes_that_cut_hosts_off_are_recognised() {
             Cause::TooFewHeard(1, 3)
         ]
         .iter()
-        .all(|cause| !crate::legacy::facts(&cause.to_string()).kind.is_cut_off())
+        .all(
+            |cause| !crate::legacy::facts(&heartprobe_verdicts::cause::legacy::words(cause))
+                .kind
+                .is_cut_off()
+        )
     );
 }

@@ -7,7 +7,7 @@ use std::{
 
 use heartprobe_incident_types::{
     Evidence, Incident, IncidentFacts, IncidentKind, MeshScope, Pattern, Reference, Rule, Severity,
-    Timing, WrittenTime, legacy,
+    Timing, WrittenTime, legacy, text,
 };
 use heartprobe_verdicts::check_failure::FailedCheck;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -24,6 +24,9 @@ pub struct IncidentReport {
     pub kind: IncidentKind,
     /// What its hosts have in common, such as `rack=r7`.
     pub scope: String,
+    /// The scope as `summary` names it, such as `app on web-5`.
+    #[serde(default)]
+    pub subject: String,
     /// How urgent it is.
     pub severity: Severity,
     /// How many hosts are affected now; 0 once all have recovered.
@@ -49,7 +52,7 @@ pub struct IncidentReport {
     pub reason: String,
     /// The incident in one sentence.
     pub summary: String,
-    /// `summary` without `tally`, if it ends with that.
+    /// `summary` without the total of the page, if it ends with that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lasting_summary: Option<String>,
     /// The times in `summary`.
@@ -109,6 +112,9 @@ impl Serialize for IncidentReport {
 impl<'de> Deserialize<'de> for IncidentReport {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         let mut report = Self::deserialize(from)?;
+        if report.subject.is_empty() {
+            report.subject = text::subject(&report.scope);
+        }
         if report.facts.are_missing {
             let is_of_group = report.kind == IncidentKind::Down && report.is_without_hosts();
             report.facts = legacy::facts(report.kind, &report.cause, &report.tally, is_of_group);
@@ -129,6 +135,12 @@ impl IncidentReport {
     /// Returns whether it is over because hosts have recovered. Stragglers are in `successors`.
     pub const fn has_recovered(&self) -> bool {
         self.until.is_some() && !self.has_withdrawn() && !self.continued
+    }
+
+    /// Returns for people why its checks fail, or else why it opened; may be empty.
+    pub fn explanation(&self) -> String {
+        let cause = self.facts.explanation.as_ref().unwrap_or(&self.cause);
+        (self.check.as_ref()).map_or_else(|| cause.clone(), ToString::to_string)
     }
 
     /// Returns whether it is over only because its delay now counts as usual.
@@ -178,6 +190,7 @@ impl From<&Incident> for IncidentReport {
             id: headline.id.clone(),
             kind: headline.kind,
             scope: headline.scope_text(),
+            subject: text::subject(&headline.scope_text()),
             severity: headline.severity,
             affected: incident.affected,
             peak: incident.peak,

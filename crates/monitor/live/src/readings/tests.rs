@@ -43,7 +43,7 @@ fn zombie_names_all_its_dead_services() {
     for (services, expected) in [
         (
             [up, silent(9), silent(5)],
-            "the host lives, but no beats of logship and app arrive",
+            "the host is reachable, but logship and app send no heartbeats",
         ),
         (
             [failed(5), failed(6), failed(7)],
@@ -51,7 +51,7 @@ fn zombie_names_all_its_dead_services() {
         ),
         (
             [up, failed(5), silent(9)],
-            "the host lives, but no beats of logship arrive; app reported failure",
+            "the host is reachable, but logship sends no heartbeats; app reported failure",
         ),
     ] {
         let services = services

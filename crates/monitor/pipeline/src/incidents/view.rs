@@ -21,7 +21,11 @@ use heartprobe_live::{
     snapshot::Live,
     verdicts::Verdict,
 };
-use heartprobe_verdicts::{cause::Cause, check_failure::FailedCheck, verdict::State};
+use heartprobe_verdicts::{
+    cause::{Cause, legacy},
+    check_failure::FailedCheck,
+    verdict::State,
+};
 use probe_common::index::{ClassIndex, TargetIndex};
 
 use super::{
@@ -364,9 +368,9 @@ impl FleetView for LiveView<'_> {
                 if target.address.is_none()
                     && self.overview.fleet.class_of(target).needs_address() =>
             {
-                Cause::NameUnresolved.to_string()
+                legacy::words(&Cause::NameUnresolved)
             }
-            State::Unknown => verdict.bare_cause().to_string(),
+            State::Unknown => legacy::words(&verdict.bare_cause()),
             State::Pending | State::Critical => {
                 "never listed for long enough to be judged".to_owned()
             }

@@ -182,7 +182,7 @@ fn events_name_the_right_target_after_a_reload() {
         [
             "web a: none -> pending, no result yet",
             "web b: none -> pending, no result yet",
-            "web a: pending -> dead, 3 missed in a row",
+            "web a: pending -> dead, no reply to 3 probes in a row",
             "web b: pending -> up, answers in time",
         ]
     );
@@ -206,7 +206,7 @@ fn events_name_the_right_target_after_a_reload() {
         [
             "web b: up -> none, no longer configured",
             "web c: none -> pending, no result yet",
-            "web b.: none -> up, it has a new name",
+            "web b.: none -> up, the host was renamed, and keeps its state",
         ]
     );
     assert!(publisher.live.published.disputes.all().is_empty());

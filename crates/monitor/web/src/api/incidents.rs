@@ -5,6 +5,8 @@
 //! first. One incident is answered with its first 200 hosts.
 
 mod first_step;
+#[cfg(test)]
+mod sentences;
 
 use std::{cmp::Reverse, sync::Arc, time::Duration};
 

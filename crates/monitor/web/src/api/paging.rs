@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use heartprobe_incident_types::{PagingState, Severity};
+use heartprobe_incident_types::{Paging, PagingState, Severity};
 use heartprobe_live::{delivery::Delivery, incidents::report::rfc3339, overview::Overview};
 use heartprobe_verdicts::verdict::State;
 use probe_common::index::TargetIndex;
@@ -31,6 +31,21 @@ pub struct PagingReport {
     pub deliveries: Vec<Delivery>,
 }
 
+impl From<Paging> for PagingReport {
+    fn from(paging: Paging) -> Self {
+        let headline = paging.incident.as_ref().map(|incident| &incident.headline);
+        Self {
+            state: paging.state.name().to_owned(),
+            due: paging.due.map(rfc3339),
+            incident: headline.map(|headline| headline.id.clone()),
+            opened: headline.map(|headline| rfc3339(headline.opened)),
+            severity: Some(paging.severity),
+            reason: paging.reason,
+            deliveries: Vec::new(),
+        }
+    }
+}
+
 impl PagingReport {
     /// Describes a host; `None` if it is not down.
     pub fn of(overview: &Overview<'_>, index: TargetIndex) -> Option<Self> {
@@ -39,17 +54,8 @@ impl PagingReport {
         }
         let key = overview.fleet.key_of(overview.fleet.target(index)?);
         let Some(paging) = overview.own.live.incidents.paging.load().get(key) else {
-            return is_down(overview, index).then(|| Self {
-                state: PagingState::Waiting.name().to_owned(),
-                reason: "the verdict is new, or this monitor cannot judge at the moment".to_owned(),
-                due: None,
-                incident: None,
-                opened: None,
-                severity: None,
-                deliveries: Vec::new(),
-            });
+            return is_down(overview, index).then(Self::undecided);
         };
-        let headline = paging.incident.as_ref().map(|incident| &incident.headline);
         let mut deliveries = Vec::new();
         if let Some(incident) = &paging.incident {
             let extensions = overview.own.live.extensions.all();
@@ -57,14 +63,22 @@ impl PagingReport {
             deliveries.sort();
         }
         Some(Self {
-            state: paging.state.name().to_owned(),
-            due: paging.due.map(rfc3339),
-            incident: headline.map(|headline| headline.id.clone()),
-            opened: headline.map(|headline| rfc3339(headline.opened)),
-            severity: Some(paging.severity),
-            reason: paging.reason,
             deliveries,
+            ..paging.into()
         })
+    }
+
+    /// Describes a host that is down, but that the tracker does not know yet.
+    pub(super) fn undecided() -> Self {
+        Self {
+            state: PagingState::Waiting.name().to_owned(),
+            reason: "either the host failed a moment ago, or this monitor currently cannot tell whether hosts are up".to_owned(),
+            due: None,
+            incident: None,
+            opened: None,
+            severity: None,
+            deliveries: Vec::new(),
+        }
     }
 
     /// Returns whether nobody has been told of the host yet, although somebody will be.
@@ -82,22 +96,22 @@ impl PagingReport {
             .map(|id| format!(", incident {id}"))
             .unwrap_or_default();
         let [message, present, future] = match self.severity {
-            Some(Severity::Critical) => ["Page", "Alerting", "Pages"],
+            Some(Severity::Critical) => ["Page", "Alerting", "Will page"],
             Some(Severity::Info) => [
                 "Message",
                 "Listed for information",
-                "Is listed for information",
+                "Will be listed for information",
             ],
-            _ => ["Ticket", "Alerting as a ticket", "Gets a ticket"],
+            _ => ["Warning", "Open as a warning", "Will warn"],
         };
         match (&*self.state, &self.opened, &self.due) {
             ("paged" | "ticket", Some(opened), _) => {
                 let deliveries = self.describe_deliveries(message);
                 format!("{deliveries}{present} since {}{incident}.", show(opened))
             }
-            ("waiting", _, Some(due)) => format!("{future} at {}: {reason}.", show(due)),
-            ("waiting", ..) => format!("Not announced yet: {reason}."),
-            ("excused", ..) => format!("Needs no page: {reason}{incident}."),
+            ("waiting", _, Some(due)) => format!("{future} by {}: {reason}.", show(due)),
+            ("waiting", ..) => format!("No alert yet: {reason}."),
+            ("excused", ..) => format!("No page for now: {reason}{incident}."),
             (state, ..) => format!("{state}: {reason}{incident}."),
         }
     }
@@ -175,18 +189,18 @@ mod tests {
                 json!({"state": "ticket", "severity": "warning", "opened": "23:14", "deliveries": [
                     {"rule": "chat", "state": "of a later release"},
                 ]}),
-                "Ticket unknown (chat). Alerting as a ticket since 23:14.",
+                "Warning unknown (chat). Open as a warning since 23:14.",
             ),
             (
                 json!({"state": "waiting", "severity": "critical", "due": "23:27"}),
-                "Pages at 23:27: why.",
+                "Will page by 23:27: why.",
             ),
             (
                 json!({"state": "waiting", "severity": "warning", "due": "23:27"}),
-                "Gets a ticket at 23:27: why.",
+                "Will warn by 23:27: why.",
             ),
-            (json!({"state": "waiting"}), "Not announced yet: why."),
-            (json!({"state": "excused"}), "Needs no page: why."),
+            (json!({"state": "waiting"}), "No alert yet: why."),
+            (json!({"state": "excused"}), "No page for now: why."),
         ] {
             paging["reason"] = "why".into();
             let paging: PagingReport = from_value(paging).unwrap();

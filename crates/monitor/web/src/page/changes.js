@@ -22,13 +22,13 @@ export function showChanges(events) {
     );
 }
 
-function row({ time, group, target, service, from, to, cause, facts, behind }) {
+function row({ time, group, target, service, from, to, explanation, facts, behind }) {
     if (!group) {
         const hosts = element('a', { href: addressOf({ page: 'maintenance' }) }, target);
         const cells = [hosts, facts.kind === 'maintenance_ends' ? 'maintenance has ended' : 'maintenance begins', since({ since: time })];
-        return element('tr', { title: cause }, ...cells.map((cell) => element('td', {}, cell)));
+        return element('tr', { title: explanation }, ...cells.map((cell) => element('td', {}, cell)));
     }
     const name = element('a', { href: addressOf({ group, target }) }, service ? `${service} on ${target}` : target);
     const cells = [name, from === to ? 'traced' : to ? stateMark(stateAfter({ to, behind })) : 'removed', since({ since: time })];
-    return element('tr', { title: cause }, ...cells.map((cell) => element('td', {}, cell)));
+    return element('tr', { title: explanation }, ...cells.map((cell) => element('td', {}, cell)));
 }

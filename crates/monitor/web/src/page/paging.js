@@ -9,9 +9,9 @@ const DAY = new Intl.DateTimeFormat(undefined, { month: 'short', day: 'numeric',
 
 /** The message, what is happening, and what will, by severity. */
 const VERBS = {
-    critical: ['Page', 'Alerting', 'Pages'],
-    warning: ['Ticket', 'Alerting as a ticket', 'Gets a ticket'],
-    info: ['Message', 'Listed for information', 'Is listed for information'],
+    critical: ['Page', 'Alerting', 'Will page'],
+    warning: ['Warning', 'Open as a warning', 'Will warn'],
+    info: ['Message', 'Listed for information', 'Will be listed for information'],
 };
 
 /**
@@ -23,12 +23,12 @@ export function pagingSentence({ state, reason, due, incident, opened, severity,
     const at = (time) => (Math.abs(new Date(time) - Date.now()) < 12 * 3_600_000 ? TIME : DAY).format(new Date(time));
     const [message, present, future] = VERBS[severity] ?? VERBS.warning;
     if (state === 'waiting') {
-        return element('span', {}, element('b', {}, due ? `${future} at ${at(due)}` : 'Not announced yet'), `: ${reason}.`);
+        return element('span', {}, element('b', {}, due ? `${future} by ${at(due)}` : 'No alert yet'), `: ${reason}.`);
     }
     const link = incident ? [', ', element('a', { href: addressOf({ incident }) }, `incident ${incident}`)] : [];
     const sent = [...new Set(deliveries.map((one) => one.state))].map((result) => {
         const rules = deliveries.filter((one) => one.state === result).map((one) => one.rule);
         return element(result === 'delivered' ? 'span' : 'b', {}, `${message} ${result} (${rules.join(', ')}). `);
     });
-    return element('span', { className: 'paging' }, ...sent, state === 'excused' || !opened ? `Needs no page: ${reason}` : `${present} since ${at(opened)}`, ...link, '.');
+    return element('span', { className: 'paging' }, ...sent, state === 'excused' || !opened ? `No page for now: ${reason}` : `${present} since ${at(opened)}`, ...link, '.');
 }

@@ -154,7 +154,7 @@ function history(changes) {
         since({ since: event.time }),
         event.service ?? '',
         event.to ? stateMark(stateAfter(event)) : 'removed',
-        event.cause,
+        event.explanation,
     ]);
     return table('Changes', ['Time', 'Service', 'State', 'Why'], rows);
 }

@@ -69,6 +69,7 @@ fn events_are_listed_newest_first_in_pages() {
         (&"up".into(), &"dead".into())
     );
     assert_eq!(event["cause"], "3 missed in a row");
+    assert_eq!(event["explanation"], "no reply to 3 probes in a row");
 
     assert_eq!(ids(&get("state=dead&group=web&target=a")), [first]);
     assert_eq!(ids(&get("target=web/a")), [last, first]);

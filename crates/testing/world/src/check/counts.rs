@@ -61,7 +61,7 @@ fn wrong_size(
 }
 
 fn wrong_names(notice: &Notice) -> Option<String> {
-    let (_, names) = notice.summary.split_once("namely ")?;
+    let (_, names) = notice.summary.split_once("; affected: ")?;
     let words = names.split(';').next()?.split([' ', ',', '/']);
     let named = words
         .fold(0, |all, word| {

@@ -37,6 +37,9 @@ pub struct Page {
     pub is_critical: bool,
     pub owner: Option<String>,
     pub text: String,
+    /// The labels of these names.
+    pub scope: String,
+    pub cause: String,
     pub hosts: BTreeSet<usize>,
 }
 
@@ -53,7 +56,7 @@ impl Page {
     }
 
     fn has_in_shared_scope(&self, host: &Host) -> bool {
-        let mut scope = self.text.split(": ").next().unwrap().split(',');
+        let mut scope = self.scope.split(',');
         scope.all(|part| !part.contains('=') || host.labels.iter().any(|own| own == part))
     }
 
@@ -117,7 +120,8 @@ impl Checker {
     pub fn check(&mut self, now: u64, hosts: &[Host], firing: &Firing) -> Result<(), String> {
         self.follow(now, hosts);
         // Tickets for routine work announce nobody.
-        let is_ticket = |page: &Page| page.text.contains("never answered") || page.hosts.is_empty();
+        let is_ticket =
+            |page: &Page| page.cause.contains("never answered") || page.hosts.is_empty();
         for (id, _) in firing
             .iter()
             .filter(|(_, page)| now <= page.time + 80 && !is_ticket(page))

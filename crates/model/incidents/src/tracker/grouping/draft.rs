@@ -6,12 +6,13 @@ use std::{
     time::Duration,
 };
 
+use heartprobe_incident_types::explanation::{Explanation, Opening};
 use heartprobe_verdicts::cause::Cause;
 use probe_common::index::TargetIndex;
 
 use super::parents;
 use crate::{
-    Headline, IncidentFacts, IncidentKind, IncidentScope, Lack, Measurement, Owner, Pattern, Rule,
+    Headline, IncidentFacts, IncidentKind, IncidentScope, Measurement, Owner, Pattern, Rule,
     ServiceFault, Severity, text,
     tracker::{
         due::{facts::Facts, standing::Standing},
@@ -155,46 +156,14 @@ fn replaced(facts: &Facts<'_>, decision: &Decision) -> u32 {
     new.take(decision.removed.len()).count() as u32
 }
 
-/// How the cause of an incident begins.
-enum Explanation {
-    /// With the cause of the verdict on its only host.
-    Verdict(Cause),
-    /// With the names of its first hosts.
-    Names(String),
-    /// With the news that its group has no working host.
-    NoneUp,
-    /// With other words, or none.
-    Other(String),
-}
-
-impl Explanation {
-    fn into_text(self) -> String {
-        match self {
-            Self::Verdict(cause) => cause.to_string(),
-            Self::NoneUp => "no host of the group has been up for five minutes".to_owned(),
-            Self::Names(text) | Self::Other(text) => text,
-        }
-    }
-}
-
 fn full_cause(facts: &Facts<'_>, decision: &Decision, total: u32) -> (String, IncidentFacts) {
-    let (first, dead) = cause_with_services(facts, decision, total);
-    let is_named = matches!(first, Explanation::Names(_));
-    let lack = matches!(first, Explanation::NoneUp).then_some(Lack::NoneWorking);
-    let has_key = matches!(&first, Explanation::Verdict(cause) if cause.has_wrong_key());
-    let adds_key = !has_key && most_have(facts, &decision.hosts, Cause::has_wrong_key);
-    let first = Some(first.into_text()).filter(|text| !text.is_empty());
-    let key = adds_key.then(|| Cause::WRONG_KEY.to_owned());
-    let parts: Vec<_> = [first, dead, key].into_iter().flatten().collect();
-    let text = parts.join("; ");
-    let stated = IncidentFacts {
-        lack,
-        wrong_key: has_key || adds_key,
-        named: is_named.then(|| text.clone()),
-        ..IncidentFacts::default()
+    let (opening, dead_services) = cause_with_services(facts, decision, total);
+    let explanation = Explanation {
+        opening,
+        dead_services,
+        wrong_key: most_have(facts, &decision.hosts, Cause::has_wrong_key),
     };
-    let lead = if is_named { "namely " } else { "" };
-    (format!("{lead}{text}"), stated)
+    explanation.write(MAX_NAMES)
 }
 
 /// Returns the beginning of the cause, and the dead services that it does not name.
@@ -202,9 +171,8 @@ fn cause_with_services(
     facts: &Facts<'_>,
     decision: &Decision,
     total: u32,
-) -> (Explanation, Option<String>) {
-    let nothing = || Explanation::Other(String::new());
-    let cause = cause(facts, decision, total).unwrap_or_else(nothing);
+) -> (Opening, Vec<String>) {
+    let cause = cause(facts, decision, total).unwrap_or(Opening::None);
     let owed = decision
         .hosts
         .iter()
@@ -212,18 +180,14 @@ fn cause_with_services(
     let mut owed: BTreeSet<_> = owed.collect();
     let has_probe = owed.remove(ServiceFault::PROBE);
     // The verdict on a host may begin with a service that had its own page.
-    let is_named_first = |name: &&str| matches!(&cause, Explanation::Verdict(cause) if cause.dead_service() == Some(name));
+    let is_named_first = |name: &&str| matches!(&cause, Opening::Verdict(cause) if cause.dead_service() == Some(name));
     let is_telling =
         !decision.is_single() || has_probe || owed.len() == 1 && owed.iter().all(is_named_first);
     if owed.is_empty() || is_telling && decision.topic.service.is_some() {
-        return (cause, None);
+        return (cause, Vec::new());
     }
-    let verb = if owed.len() == 1 { "is" } else { "are" };
-    let dead = format!(
-        "{} {verb} dead",
-        text::names(owed.into_iter().map(str::to_owned), MAX_NAMES)
-    );
-    (if is_telling { cause } else { nothing() }, Some(dead))
+    let dead = owed.into_iter().map(str::to_owned).collect();
+    (if is_telling { cause } else { Opening::None }, dead)
 }
 
 /// Returns whether most of these hosts are down only because their replies are too slow.
@@ -243,57 +207,44 @@ fn most_have(facts: &Facts<'_>, hosts: &[TargetIndex], test: fn(&Cause) -> bool)
     2 * causes.filter(test).count() > sample.len()
 }
 
-fn cause(facts: &Facts<'_>, decision: &Decision, total: u32) -> Option<Explanation> {
-    // A cause is written once, so it must stay true if the replies stop altogether.
-    const OVERDUE: &str = "replies came after the timeout at first";
+fn cause(facts: &Facts<'_>, decision: &Decision, total: u32) -> Option<Opening> {
     let Decision { topic, hosts, .. } = decision;
     let parent = parents::dead_parent(facts, topic, hosts).map(|(own, _)| own);
     let is_overdue = topic.kind == IncidentKind::Down
         && reply_too_late(facts, parent.as_ref().map_or(hosts, std::slice::from_ref));
     let parent = parent.and_then(|own| facts.fleet.target(own));
-    let text = match (&decision.scope, decision.rule, parent) {
-        (IncidentScope::Other, ..) => format!("newest: {}", names(facts, decision)),
-        (.., Some(parent)) if is_overdue => format!("behind {}; its {OVERDUE}", parent.label()),
-        (.., Some(parent)) => format!("behind {}", parent.label()),
-        (IncidentScope::Target(_), ..) if is_overdue => format!("its {OVERDUE}"),
+    Some(match (&decision.scope, decision.rule, parent) {
+        (IncidentScope::Other, ..) => Opening::Newest(names(facts, decision)),
+        (.., Some(parent)) if is_overdue => Opening::BehindOverdue(parent.label().to_string()),
+        (.., Some(parent)) => Opening::Behind(parent.label().to_string()),
+        (IncidentScope::Target(_), ..) if is_overdue => Opening::OneOverdue,
         (IncidentScope::Target(id), ..) => {
             // With the other kinds the verdict is `up`, and its cause says nothing.
             let is_telling = topic.kind.is_outage() || topic.kind == IncidentKind::Slow;
             let cause = facts.step.view.cause(facts.fleet.find(id)?);
-            return cause.filter(|_| is_telling).map(Explanation::Verdict);
+            Opening::Verdict(cause.filter(|_| is_telling)?)
         }
-        (_, Rule::NoneUp, _) => return Some(Explanation::NoneUp),
+        (_, Rule::NoneUp, _) => Opening::NoneUp,
         _ if !decision.removed.is_empty() => {
-            return Some(Explanation::Names(format!(
-                "{}; {} removed from the inventory while down",
-                names(facts, decision),
-                text::number(decision.removed.len() as u32)
-            )));
+            Opening::RemovedNames(names(facts, decision), decision.removed.len() as u32)
         }
         _ if topic.kind == IncidentKind::Down
             && !is_overdue
             && (hosts.iter()).all(|&host| facts.clocks.history(host).is_new()) =>
         {
-            let names = (hosts.len() <= MAX_NAMES).then(|| names(facts, decision));
-            names.map_or_else(
-                || "none of them has answered yet".to_owned(),
-                |names| format!("no answer yet from {names}"),
-            )
+            Opening::NeverAnswered((hosts.len() <= MAX_NAMES).then(|| names(facts, decision)))
         }
         _ => {
             let (count, total) = (hosts.len(), total as usize);
             let is_part = 2 * count < total || count <= MAX_NAMES && count < total;
             let names = (topic.kind.is_outage() && is_part).then(|| names(facts, decision));
-            return match names {
-                Some(names) if is_overdue => {
-                    Some(Explanation::Names(format!("{names}; {OVERDUE}")))
-                }
-                None if is_overdue => Some(Explanation::Other(OVERDUE.to_owned())),
-                names => names.map(Explanation::Names),
-            };
+            match names {
+                Some(names) if is_overdue => Opening::OverdueNames(names),
+                None if is_overdue => Opening::AllOverdue,
+                names => Opening::Names(names?),
+            }
         }
-    };
-    Some(Explanation::Other(text))
+    })
 }
 
 /// Names the hosts that are news, and among them first those whose wait ends first. With equal
@@ -364,7 +315,7 @@ pub fn add_total(facts: &Facts<'_>, draft: &mut Headline, own: &Decision, whole:
                 .max(1)
                 + booting.count() as u32;
             let down = down.min(group.listed());
-            draft.add_tally(text::group_tally(down, group.listed(), name));
+            draft.add_total(down, group.listed());
         }
     } else {
         let domains = facts.domains();
@@ -390,8 +341,7 @@ pub fn add_total(facts: &Facts<'_>, draft: &mut Headline, own: &Decision, whole:
                     value: draft.labels.get(label).cloned(),
                 });
             }
-            let part = draft.facts.owner.as_ref().map(|owner| (draft.count, owner));
-            draft.add_tally(text::scope_tally(draft.down, total, part));
+            draft.add_total(draft.down, total);
         }
     }
 }

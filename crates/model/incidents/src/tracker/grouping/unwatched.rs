@@ -1,6 +1,7 @@
 //! Incidents of hosts that are unreachable or unresolved. The usual rules say when such hosts are
 //! due. Only the scope and the text differ, because the fault is on the way to them.
 
+use heartprobe_incident_types::explanation;
 use probe_common::index::TargetIndex;
 
 use super::{Placement, draft, scopes};
@@ -58,17 +59,9 @@ pub fn place(facts: &Facts<'_>, mut own: Decision, whole: &Decision) -> (Placeme
         .unwrap_or_default();
     draft.labels = facts.domains().labels_of(&own.hosts);
     draft.total = draft.count;
-    let obstacle = facts
-        .step
-        .view
-        .obstacle(own.hosts[0])
-        .map(|text| format!(": {text}"))
-        .unwrap_or_default();
-    draft.facts = crate::IncidentFacts::default();
-    draft.cause = format!(
-        "{} {cause}{obstacle}",
-        location(facts, &own.hosts, &whole.hosts)
-    );
+    let obstacle = facts.step.view.obstacle(own.hosts[0]);
+    let location = location(facts, &own.hosts, &whole.hosts);
+    (draft.cause, draft.facts) = explanation::unwatched(&location, &cause, obstacle.as_deref());
     draft.add_tally(text::hosts(draft.count));
     (Placement::Open(draft.into()), own)
 }

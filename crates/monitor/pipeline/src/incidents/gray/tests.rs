@@ -221,7 +221,7 @@ fn assert_near(time: u64, seconds: u64) {
     );
 }
 
-const REROUTE: &str = "site=0: 127 ms, usually 86 ms, since 00:06 UTC (200 of 200 hosts)";
+const REROUTE: &str = "site=0: round trips take 127 ms instead of the usual 86 ms, since 00:06 UTC (200 of 200 hosts)";
 
 #[test]
 fn reroute_is_a_warning_with_its_true_start_and_end() {
@@ -234,7 +234,9 @@ fn reroute_is_a_warning_with_its_true_start_and_end() {
     let incident = monitor.pass(7 * MINUTE, Fault::None).incident();
     assert_eq!(
         incident.summary,
-        REROUTE.replace("since 00:06", "from 00:06 UTC to 00:16")
+        REROUTE
+            .replace("since 00:06", "from 00:06 UTC to 00:16")
+            .replace("take", "took")
     );
     assert_eq!(incident.note, "recovered at 00:16 UTC");
 }

@@ -20,41 +20,45 @@ pub(super) fn choose(
     match headline.pattern {
         Pattern::NeverAnswered => {
             return format!(
-                "These hosts have never answered. Remove them from the inventory, or correct their address, probe or firewall. \
-                 To keep them without an alert until they answer, run: {known_dead}"
+                "These hosts have never answered. Check their address, probe and firewall. If they should not exist, \
+             remove them from the inventory. To stop their alerts until they first answer, run: {known_dead}"
             );
         }
         Pattern::Restarts => {
-            return "If a deployment or a reboot is under way, do nothing: a host that stays down gets its own incident. \
-                    Otherwise find out what restarts these hosts."
+            return "If a deployment or a planned reboot is under way, do nothing. Otherwise find out what restarts these \
+             hosts. A host that stays down gets its own incident."
                 .to_owned();
         }
         Pattern::Outage | Pattern::Monitors => {}
     }
     let step = match (headline.kind, &headline.scope) {
         _ if headline.facts.wrong_key => {
-            "The agent probably has another key than the monitor. On both machines, compare: sha256sum /etc/heartprobe/key"
+            "The agent and the monitor probably have different keys. Run this on an affected host and on the \
+             monitor, and compare the output: sha256sum /etc/heartprobe/key"
         }
         (IncidentKind::Down, _) if headline.short_group().is_some() => {
-            "Check that the inventory lists enough hosts for this group, and then the hosts that are not up. If the group \
-             has shrunk on purpose, set a lower min_up."
+            "Check that the inventory lists enough hosts for this group. Then check the hosts that are not up. If \
+             the group was made smaller on purpose, lower min_up."
         }
         (IncidentKind::Down, _) => {
             return of_silence(&headline.scope, dead_parent, most_common(members).as_ref());
         }
         (IncidentKind::Zombie, _) => of_zombie(most_common(members).as_ref()),
         (IncidentKind::Service, IncidentScope::Target(_)) => {
-            "Check the service. The log of its agent says why its check fails."
+            "On the affected host, read the log of the heartprobe agent. It says why the service's health check \
+             fails."
         }
         (IncidentKind::Service, _) => {
-            "The hosts are alive. Check the last deployment of this service, and what it depends on. The log of an agent says why its check fails."
+            "The hosts are alive. Check this service's last deployment, and the services that it needs. On one \
+             affected host, read the log of the heartprobe agent. It says why the health check fails."
         }
         (IncidentKind::Loss, _) if incident.is_of_requests => {
             "Some requests fail or time out. Read the servers' logs, and check their load, their backends and their last \
              deployment. Suspect the network if pings to the same site are lost too."
         }
         (IncidentKind::Loss, _) => {
-            "The hosts are alive. Check the error and drop counters of the links that lead to them, and whether one is congested or has a rate limit."
+            "The hosts are alive. Check the network links to these hosts for errors, dropped packets, congestion \
+             and rate limits."
         }
         (IncidentKind::Mtu, _) => {
             "Compare the MTU of each link and tunnel on the path, and check that ICMP errors are not filtered."
@@ -64,7 +68,8 @@ pub(super) fn choose(
         }
         (IncidentKind::Flapping, _) => "Look for reboots, a loose cable or a duplicate address.",
         (IncidentKind::Slow, _) => {
-            "Check for congestion, a changed route, and CPU and memory load. If the hosts are just distant, raise late_after."
+            "Check for congestion, a changed route, and high CPU or memory load. If the hosts are slow only \
+             because they are far away, increase the setting late_after."
         }
         (IncidentKind::Disputed, _) => {
             "The hosts are alive. Check the routes and firewalls between them and the monitors."
@@ -73,27 +78,32 @@ pub(super) fn choose(
             "The hosts are alive, but do not reach each other. Check the links, routes and firewalls between these zones."
         }
         (IncidentKind::Partition, _) => {
-            "The monitors do not reach each other's sites, where the hosts may be alive. Check the links, routes and firewalls \
-             between the sites. To see which monitors are heard, run: heartprobe cluster status"
+            "The monitors cannot reach each other across sites. The hosts there may still be alive. Check the \
+             links, routes and firewalls between the sites. To see which monitors are in contact, run: heartprobe \
+             cluster status"
         }
         (IncidentKind::Job, IncidentScope::Job(job)) if job.starts_with("*/") => {
-            "The job fails on several hosts. Read its log on one of them, and check what all runs share: the script, its \
-             credentials and its destination."
+            "The job fails on several hosts. Read its log on one of them. Then check what is the same on every \
+             host: the script, its credentials and its destination."
         }
         (IncidentKind::Job, _) => {
             "Read the log of the job and of its scheduler. The incident ends with the next successful run."
         }
         (IncidentKind::Certificate, _) => {
-            "Replace the certificate on each target that still has it, and reload the server. If it should renew itself, read the log \
-             of its ACME client. For an intermediate certificate, get the current chain from its authority."
+            "The certificate expires soon. Replace it on each listed target, and reload the server. If renewal is \
+             automatic, read the log of the ACME client. For an intermediate certificate, get the current chain \
+             from the certificate authority."
         }
         (IncidentKind::Unwatched, _) => {
-            "The monitor would not notice an outage here. Remove the cause that the summary names; the monitor's log has the details."
+            "The monitor cannot check some hosts or jobs, so it might miss their failure. Fix the problem that \
+             the summary describes. The monitor's log has the details."
         }
-        (IncidentKind::Unknown, _) => "A later version opened this incident. Upgrade this monitor.",
+        (IncidentKind::Unknown, _) => {
+            "A newer version of heartprobe opened this incident. Upgrade this monitor to see a first step."
+        }
         (IncidentKind::Cluster, _) => {
-            "Check whether the monitors of that cluster run, and whether they reach the database. To find its page, run: \
-             heartprobe status --all-clusters"
+            "Check that the monitors of the silent cluster are running, and can reach the archive's database. To \
+             find that cluster's web UI, run: heartprobe status --all-clusters"
         }
     };
     step.to_owned()
@@ -143,19 +153,23 @@ fn of_silence(
     }
     let shared = match (scope, member) {
         (_, Some((_, Cause::Rejected(_, RejectionReason::Prohibited, _)))) => {
-            return "A firewall rejects the probes. Check its last change; the cause of each host names the address that rejects them."
+            return "A firewall rejects the probes. Its address is shown next to each affected host. Check that \
+             firewall's last change."
                 .to_owned();
         }
         (_, Some((_, Cause::Rejected(_, RejectionReason::Network, _)))) => {
-            return "A router has no route to this network. Check its routes; the cause of each host names its address."
+            return "A router has no route to this network. The router's address is shown next to each affected host. \
+             Check that router's routes."
                 .to_owned();
         }
         (_, Some((_, Cause::RepliesOverdue(_)))) => {
-            return "At first, replies came after the timeout. Check for congestion and load. If the path is always this slow, raise timeout."
+            return "When the outage began, replies arrived after the timeout. Check for congestion and high load. If the \
+             path is always this slow, increase the setting timeout."
                 .to_owned();
         }
         (_, Some((_, Cause::AnotherHost))) => {
-            return "Another listed host answers at this address. Check whether the address was reassigned, and correct or remove this target."
+            return "A different host of the inventory answers at this address. Check whether the address was given to \
+             that host. If so, correct or remove the entry of the host that is down."
                 .to_owned();
         }
         (IncidentScope::Gateway(gateway), _) => format!("Check the gateway {gateway} and the links behind it."),
@@ -170,20 +184,24 @@ fn of_silence(
     };
     let otherwise = match member {
         Some((_, Cause::HostSilent(_))) => {
-            "Only heartbeats are expected, so also check that their sender runs and reaches the monitor."
+            "The monitor sends no probes here, and only waits for heartbeats. So also check that the program that \
+             sends them is running and can reach the monitor."
         }
         // Without an answer to ARP, no agent or firewall is to blame.
         None | Some((_, Cause::NoNeighbour(_) | Cause::Rejected(_, RejectionReason::Host, _))) => {
             return shared;
         }
         Some((Probe::Heartprobe, _)) => {
-            "If plain ping works, the agent is down or has another key, or a firewall blocks its UDP port."
+            "If plain ping works, check that the heartprobe agent is running, that it has the same key as the \
+             monitor, and that no firewall blocks its UDP port."
         }
         Some((Probe::Icmp, _)) => {
-            "If a host can be reached in other ways, a firewall blocks ICMP echo requests."
+            "Try to reach a host in another way, for example with SSH. If that works, a firewall blocks ping \
+             (ICMP echo requests)."
         }
         Some((Probe::Stamp, _)) => {
-            "If plain ping works, the STAMP reflector is off, or a firewall blocks its UDP port."
+            "If plain ping works, check that the device's STAMP reflector, which answers these probes, is on, and \
+             that no firewall blocks its UDP port."
         }
         Some(_) => {
             "If plain ping works, a firewall drops connections to the TCP port, or the server's listen queue is full."
@@ -197,13 +215,16 @@ const fn of_zombie(member: Option<&(Probe, Cause)>) -> &'static str {
         Some((_, Cause::Failed(failed))) => of_failure(failed.failure),
         Some((probe, _)) if probe.is_connection() => of_failure(Failure::Elsewhere),
         Some((Probe::Stamp, Cause::PortClosed)) => {
-            "Nothing listens on the STAMP port. Check that the device's reflector is on, and uses the configured port."
+            "Nothing listens on the probed port. On the device, check that the STAMP reflector, which answers \
+             these probes, is on and uses that port."
         }
         Some((_, Cause::PortClosed)) => {
-            "Nothing listens on the pinged port. On the host, run: systemctl status heartprobe-agent heartprobe-reflect"
+            "Nothing listens on the probed port. On the host, check that one of these two services is running: \
+             systemctl status heartprobe-agent heartprobe-reflect"
         }
         _ => {
-            "Check that the agent runs and reaches the monitor. If it does, suspect memory exhaustion or a hung disk."
+            "Check that the heartprobe agent is running on the host and can reach the monitor. Then check whether \
+             the host is out of memory, or its disk hangs."
         }
     }
 }
@@ -220,7 +241,8 @@ const fn of_failure(failure: Failure) -> &'static str {
             "The server answers with an error. Read its log, and check its last deployment and its backends."
         }
         Failure::Status(_) => {
-            "The server answers with an unexpected status. Check the path, the Host header and the credentials of the probe."
+            "The server answers with an unexpected HTTP status. In the probe's settings, check the URL path, the \
+             Host header and the credentials."
         }
         Failure::BodyMismatch | Failure::BodyIncomplete => {
             "The server answers, but not with the expected body. Open the URL, and compare the page with body_matches of the probe."
@@ -229,31 +251,38 @@ const fn of_failure(failure: Failure) -> &'static str {
         | Failure::RedirectInvalid
         | Failure::RedirectName
         | Failure::RedirectUnreachable => {
-            "The server answers with a redirect that leads nowhere. Follow it with curl --head --location, and check the last server."
+            "The server redirects, but the redirects do not end at a working page. Follow them with curl --head \
+             --location, and check the server that the last redirect names."
         }
         Failure::NotHttp | Failure::NotTls => {
             "The port speaks another protocol. Check the port of the probe, and whether the server expects TLS."
         }
         Failure::CertificateExpired => {
-            "Renew the certificate, and reload the server. If it is valid, check the monitor's clock."
+            "Check the dates of the server's certificate. If it has expired, renew it and reload the server. If \
+             the dates are fine, check the monitor's clock."
         }
         Failure::CertificateUntrusted | Failure::CertificateName | Failure::CertificateInvalid => {
-            "Check the certificate and the chain that the server sends against ca_file and server_name of the probe."
+            "The monitor does not accept the server's certificate. Check that the chain leads to an authority in \
+             the probe's ca_file, and that the certificate is for the probe's server_name."
         }
         Failure::RootExpired => {
-            "Renew the root certificate, and install it on all clients and in ca_file of the probe. If it is valid, check the monitor's clock."
+            "Check the dates of the root certificate. If they are fine, check the monitor's clock. If the root \
+             has expired, renew it, and install it on all clients and in the probe's ca_file."
         }
         Failure::EcdsaWithSha512
         | Failure::SignatureUnsupported
         | Failure::CriticalExtension
         | Failure::AuthorityAsServer => {
-            "Other clients may accept this certificate. Check the server with curl, and then follow the advice in the cause."
+            "The monitor rejects this certificate, but other clients might accept it. Test the server with curl. \
+             Then follow the advice that is shown next to the host."
         }
         Failure::ClientCertificate => {
-            "Check cert_file and key_file of the probe, and whether that certificate has expired."
+            "Check the monitor's own client certificate: cert_file and key_file in the probe's settings, and the \
+             certificate's expiry date."
         }
         _ => {
-            "The host is alive, but fails its probe for the reason listed with it. Read the server's log, and check its last change."
+            "The host is alive, but its probe fails. The reason is shown next to the host. Read the server's log, \
+             and check what was last changed on the server."
         }
     }
 }
@@ -294,7 +323,7 @@ mod tests {
                 IncidentKind::Down,
                 Probe::Heartprobe,
                 Cause::Missed(3),
-                "the agent is down",
+                "agent is running",
             ),
             (
                 IncidentKind::Down,
@@ -348,7 +377,7 @@ mod tests {
                 IncidentKind::Zombie,
                 Probe::Http,
                 Cause::Failed(Failure::CertificateExpired.into()),
-                "Renew",
+                "renew",
             ),
         ] {
             let step = step(|incident| incident.headline.kind = kind, &[(probe, cause)]);
