@@ -454,11 +454,15 @@ impl Agent {
             |service| self.services.iter().any(|known| known.name == service),
             |monitor| self.monitors.iter().any(|known| known.name() == monitor),
         );
+        let counted = |count: usize, noun: &str| match count {
+            1 => format!("1 {noun}"),
+            _ => format!("{count} {noun}s"),
+        };
         tracing::info!(
             host = %config.host,
-            "sending beats of {} services to {} monitors as host {}",
-            self.services.len(),
-            self.monitors.len(),
+            "sending heartbeats of {} to {} as host {}",
+            counted(self.services.len(), "service"),
+            counted(self.monitors.len(), "monitor"),
             config.host
         );
         Ok(())
