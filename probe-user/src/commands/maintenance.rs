@@ -89,20 +89,7 @@ impl EndArgs {
             "maintenance/{}{query}",
             utf8_percent_encode(&self.hosts, NON_ALPHANUMERIC)
         );
-        let show = |ended: &Vec<_>| {
-            with_warning(
-                format!(
-                    "{}:\n{}",
-                    if ended.iter().all(|one: &MaintenanceReport| one.planned) {
-                        "removed"
-                    } else {
-                        "ended"
-                    },
-                    table(ended)
-                ),
-                ended,
-            )
-        };
+        let show = |ended: &Vec<_>| with_warning(ended_text(ended), ended);
         self.api
             .send(Method::DELETE, &path, Vec::new().into(), show)
     }
@@ -185,6 +172,16 @@ fn names(window: &MaintenanceReport) -> String {
         0 => names.join(", "),
         others => format!("{} and {others} more", names.join(", ")),
     }
+}
+
+/// Returns a line for each window that was ended. Its planned end no longer matters.
+fn ended_text(windows: &[MaintenanceReport]) -> String {
+    let lines = windows.iter().map(|window| {
+        let (hosts, id, reason) = (&window.hosts, &window.id, &window.reason);
+        let verb = if window.planned { "removed" } else { "ended" };
+        format!("{verb}: maintenance of {hosts} ({reason}), id {id}\n")
+    });
+    lines.collect()
 }
 
 fn table(windows: &[MaintenanceReport]) -> String {

@@ -108,7 +108,12 @@ fn maintenance_prevents_actions_and_survives_a_restart() {
 
     let (_, list) = maintenance(&net.monitor, &["list"]);
     assert!(list.contains("a new disk"), "{list}");
-    assert_eq!(maintenance(&net.monitor, &["end", HOST]).0, Some(0));
+    let (code, told) = maintenance(&net.monitor, &["end", HOST]);
+    assert_eq!(code, Some(0));
+    assert!(
+        told.starts_with("ended: maintenance of ") && !told.contains("has begun"),
+        "{told}"
+    );
     until("restarted", &format!("{ALIVE}\n{HOST}\n"), &daemon);
     assert_eq!(maintenance(&net.monitor, &["end", HOST]).0, Some(2));
     let add = ["add", "wbe", "--for", "1h", "--reason", "a typo"];
