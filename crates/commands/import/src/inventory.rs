@@ -155,29 +155,33 @@ fn add_rows(rows: &[Row], layout: &Layout, group: &mut ImportedGroup) {
         if Some(index) == layout.header || row.is_comment() && !layout.has_host(row) {
             continue;
         }
-        let added = match header {
-            _ if row.is_comment() => Err("it begins with #".to_owned()),
-            Some(header) if row.line < header.line => Err("it is above the headings".to_owned()),
-            Some(header)
-                if row
-                    .cells
-                    .iter()
-                    .skip(header.cells.len())
-                    .any(|cell| !cell.is_empty()) =>
-            {
-                Err("it has more cells than there are headings".to_owned())
-            }
-            _ => add_row(row, layout, &names, &secrets, group),
+        let is_title = header.is_some_and(|header| row.line < header.line);
+        let mut extra = row
+            .cells
+            .iter()
+            .skip(header.map_or(width, |header| header.cells.len()));
+        let is_too_wide = extra.any(|cell| !cell.is_empty());
+        let added = match () {
+            () if row.is_comment() => Err("it begins with #".to_owned()),
+            () if is_title => Err("it is above the headings".to_owned()),
+            () if is_too_wide => Err("it has more cells than there are headings".to_owned()),
+            () => add_row(row, layout, &names, &secrets, group),
         };
         if let Err(what) = added {
-            if !row.is_comment() && !row.cell(layout.address).starts_with('#') {
-                let is_title = header.is_some_and(|header| row.line < header.line);
-                let address = if is_title {
-                    ""
-                } else {
-                    row.cell(layout.address)
-                };
-                group.count_skipped(address, row.filled());
+            let address = row.cell(layout.address);
+            if !row.is_comment() && !address.starts_with('#') {
+                match (
+                    is_title || layout::is_no_address(address),
+                    is_title || is_too_wide,
+                ) {
+                    // The other addresses of a spare row are those of its gateway or console.
+                    (true, false) => {
+                        let name = layout.name.map(|column| row.cell(column));
+                        group.count_skipped("", name.into_iter());
+                    }
+                    (true, true) => group.count_skipped("", row.filled()),
+                    (false, _) => group.count_skipped(address, row.filled()),
+                }
             }
             skip(row, &what, &secrets, group);
         }
