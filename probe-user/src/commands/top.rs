@@ -8,6 +8,7 @@ mod hosts;
 mod overview;
 mod pings;
 mod screen;
+mod slow;
 mod target;
 #[cfg(test)]
 mod tests;

@@ -32,7 +32,7 @@ pub fn draw(frame: &mut Frame<'_>, area: Rect, view: &TopView, answer: &TopAnswe
         let text = if answer.states.groups.is_empty() {
             " the monitor has no hosts"
         } else if answer.query.is_for_trouble() {
-            " no host is in trouble"
+            &format!(" no host is {}", absent_fault(answer))
         } else {
             " no such hosts"
         };
@@ -169,13 +169,24 @@ fn sparkline(pings: &[DrawnPing]) -> impl Iterator<Item = Span<'static>> {
     })
 }
 
+/// Returns what an empty list of hosts in trouble rules out. Slow hosts are not on that list.
+fn absent_fault(answer: &TopAnswer) -> &'static str {
+    match super::slow::incidents(&answer.summary).next() {
+        Some(_) => "down",
+        None => "in trouble",
+    }
+}
+
 /// Returns which hosts are listed.
 fn title(answer: &TopAnswer) -> String {
     let query = &answer.query;
     let group = query.group.as_ref();
     let group = group.map_or_else(String::new, |group| format!(" of group {group}"));
     if answer.lists_outliers {
-        return format!("no host{group} is in trouble; the lossiest and slowest");
+        return format!(
+            "no host{group} is {}; the lossiest and slowest",
+            absent_fault(answer)
+        );
     }
     let hosts = match &*query.text {
         "" if query.is_for_trouble() => "hosts in trouble".to_owned(),

@@ -97,6 +97,40 @@ fn fleet_fits_on_the_smallest_terminal() {
 }
 
 #[test]
+fn hosts_of_a_slow_incident_are_called_slow() {
+    let hosts = [
+        ("rerouted", "r7", 0.128),
+        ("spared", "r7", 0.088),
+        ("elsewhere", "r8", 0.128),
+    ];
+    let targets = hosts.map(|(name, rack, rtt)| {
+        let mut target = target(name, "up", 0);
+        target["labels"]["rack"] = rack.into();
+        target["rtt_seconds"] = rtt.into();
+        target["usual_rtt_seconds"] = 0.087.into();
+        target
+    });
+    let mut incident = heartprobe_live::testing::incident("a");
+    incident.headline.kind = heartprobe_incidents::IncidentKind::Slow;
+    incident.headline.labels.retain(|name, _| name == "rack");
+    let mut view = view(&[]);
+    let mut answer = answer(&view.query, &targets);
+    answer.summary.incidents.push((&incident).into());
+    answer.lists_outliers = true;
+    view.update(Ok(answer));
+    let screen = screen(&view, 120, 30, NOW);
+    let slow: Vec<_> = screen
+        .lines()
+        .filter(|line| line.starts_with("\" slow "))
+        .collect();
+    assert!(
+        matches!(slow[..], [line] if line.contains("rerouted") && line.contains("ms, usually 87")),
+        "{screen}"
+    );
+    assert!(screen.contains("no host is down; the lossiest"), "{screen}");
+}
+
+#[test]
 fn unannounced_hosts_and_wholly_dead_groups_come_first() {
     let dead = |name, age: u32, state: &str| {
         let mut target = target(name, "dead", 3);

@@ -185,6 +185,7 @@ impl TopView {
         if self.mode != TopMode::Fleet {
             pings::adapt(&mut answer);
         }
+        super::slow::mark(&mut answer);
         sort_by_rank(&mut answer.summary.groups, |group| -in_trouble(group));
         if self.answer.is_none() && answer.delays.is_some() {
             let hosts = answer.states.groups.iter().map(|group| group.states.len());

@@ -38,6 +38,8 @@ pub fn without_behind(count: u64, state: State, behind: u64) -> u64 {
 pub fn target_state(target: &TargetSummary) -> Span<'_> {
     if target.behind {
         Span::styled("down", style(State::Dead))
+    } else if target.verdict.state == super::slow::SLOW {
+        Span::styled(super::slow::SLOW, style(State::Overloaded))
     } else {
         state(&target.verdict.state)
     }
