@@ -126,6 +126,9 @@ fn every_monitor_says_why_a_check_fails() {
             matches!(note, Some(AgentNote::Restart(restart)) if restart.phase == phase)
         });
     }
+    until_all(&monitors, "db-1", |target| {
+        target["actions"][0]["text"] == "the agent's restart of app failed once"
+    });
     for (host, _, reason) in HOSTS {
         let cause = format!("app: {reason}");
         until_all(&monitors, host, |target| {

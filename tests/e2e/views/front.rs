@@ -40,7 +40,7 @@ const OTHER_ANSWERS: &str = "
         for (const host of answer.targets ?? [answer]) {
             host.actions = [{ since: now, text: 'drained' }, { text: '<b>restart failed' }];
         }
-        answer.incidents?.forEach((incident) => (incident.tried = { text: 'restarted twice', last: now }));
+        answer.incidents?.forEach((incident) => (incident.tried = { text: 'restarted twice', last: now, repeated: true }));
         answer.graphs?.forEach((graph) => (graph.steps = []));
         return Response.json({ ...answer, up_but_drained: { count: 3, targets: [{ group: 'batch', target: '198.19.4.1' }] } });
     };";

@@ -64,7 +64,7 @@ pub async fn print(api: &ApiClient, story: &Story) -> anyhow::Result<()> {
         let page: EventPage<ListedEvent> = api.get(ACTIONS).await?;
         for ListedEvent { event, action, .. } in printed.add(page.events).iter().rev() {
             if action.is_some() {
-                print(&format!("    {}: {}", event.target, event.cause))?;
+                print(&format!("    {}: {}", event.target, event.explanation()))?;
             }
         }
 

@@ -5,7 +5,7 @@ import { ask } from './api.js';
 import { element, number, update } from './text.js';
 import { clockTime } from './time-zone.js';
 
-/** @typedef {{ rule: string, effect: string, since?: string, text: string }} Action */
+/** @typedef {{ rule: string, effect: string, since?: string, last?: string, repeated?: boolean, text: string }} Action */
 /** @typedef {{ count: number, targets: { group: string, target: string }[] }} Drained */
 
 /** The summary counts the whole fleet, so its answer serves for this long, ms. */
@@ -16,14 +16,26 @@ const line = /** @type {HTMLElement} */ (document.querySelector('#drained'));
 let asked = -Infinity;
 
 /**
+ * Returns what was done with its time, such as `rule restart ran twice, last at 12:54`.
+ * @param {{ text: string, since?: string, last?: string, repeated?: boolean }} action
+ * @returns {string}
+ */
+export function actionSentence({ text, since, last, repeated }) {
+    if (since) {
+        return `${text} since ${clockTime(since)}`;
+    }
+    return last ? `${text}${repeated ? ', last' : ''} at ${clockTime(last)}` : text;
+}
+
+/**
  * Returns a note for each action, such as `drained since 12:51`.
  * @param {{ actions?: Action[] }} host
  * @returns {(string | HTMLElement)[]}
  */
 export function actionNotes({ actions = [] }) {
-    return actions.flatMap(({ rule, since, text }) => [
+    return actions.flatMap((action) => [
         ' ',
-        element('span', { className: 'action', title: `The rule ${rule}` }, since ? `${text} since ${clockTime(since)}` : text),
+        element('span', { className: 'action', title: `The rule ${action.rule}` }, actionSentence(action)),
     ]);
 }
 

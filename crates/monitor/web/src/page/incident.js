@@ -1,5 +1,6 @@
 // The page of one incident: its evidence, its course and its members.
 
+import { actionSentence } from './action-notes.js';
 import { addressOf, selectorOf } from './address.js';
 import { ask } from './api.js';
 import { maintenanceCommand } from './command.js';
@@ -59,6 +60,7 @@ function facts(incident) {
     const isDown = isOutage && (incident.members.length > 0 || isGroup && incident.rule !== 'min_up');
     return [
         ['First step', incident.first_step],
+        ['Tried', incident.tried && actionSentence(incident.tried)],
         ['Silence it', !until && isDown && maintenanceCommand(['--incident', incident.id])],
         ['Rule', incident.reason && `${incident.rule}: ${incident.reason}`],
         ['Since', since(incident)],

@@ -1,10 +1,11 @@
 // Incidents: the open ones as headlines above the fleet, and the view that lists past ones.
 
+import { actionSentence } from './action-notes.js';
 import { addressOf } from './address.js';
 import { ask } from './api.js';
 import { table } from './table.js';
 import { duration, element, number, showParts, since, update } from './text.js';
-import { clockTime, summaryIn } from './time-zone.js';
+import { summaryIn } from './time-zone.js';
 
 /** How many new incidents have a headline, and how many older ones follow them. */
 const HEADLINES = { new: 10, older: 3 };
@@ -22,7 +23,7 @@ const [headlines, page] = ['#headlines', '#page'].map((selector) => document.que
 /** @typedef {{ id: string, kind: string, scope: string, severity: string, affected: number, peak: number, total: number, cause: string,
  *     withdrawn: number,
  *     measurement: ?string, summary: string, labels: Record<string, string>, since: string, until: ?string, ended: ?string,
- *     subject?: string, lasting_summary?: string, tried?: { text: string, last: string } }} Incident */
+ *     subject?: string, lasting_summary?: string, tried?: { text: string, last: string, repeated: boolean } }} Incident */
 
 /**
  * Returns a mark with the severity of an incident, or that it is over.
@@ -87,7 +88,7 @@ export function askHeadlines({ group }) {
  * @param {{ incidents: Incident[], new_incidents: number, elsewhere: number }} answer
  */
 export function showHeadlines({ incidents, new_incidents: newCount, elsewhere }) {
-    const attempts = ({ tried }) => (tried ? [' ', element('span', { className: 'action' }, `${tried.text}, last at ${clockTime(tried.last)}`)] : []);
+    const attempts = ({ tried }) => (tried ? [' ', element('span', { className: 'action' }, actionSentence(tried))] : []);
     const item = (className) => (incident) => [
         [incident.id, incident.affected, incident.summary, incident.tried?.text, incident.tried?.last, className].join(),
         () => element('li', { className }, severityMark(incident), element('span', {}, incidentLink(incident), ' ', symptom(incident), ...attempts(incident)), since(incident)),

@@ -32,7 +32,7 @@ let missing = null;
 export async function load(view, fleet, monitor) {
     const { group, target } = view;
     const path = ['targets', group, target].map(encodeURIComponent).join('/');
-    const [found, changes, smoke] = await Promise.all([find(path, fleet), askChanges({ group, target }), monitor.then(() => askSmoke(view))]);
+    const [found, changes, smoke] = await Promise.all([find(path, fleet), askChanges({ group, target, actions: true }), monitor.then(() => askSmoke(view))]);
     if (!found && !changes.length) {
         throw missing.problem;
     }
@@ -153,7 +153,7 @@ function history(changes) {
     const rows = changes.map((event) => [
         since({ since: event.time }),
         event.service ?? '',
-        event.to ? stateMark(stateAfter(event)) : 'removed',
+        event.action ? 'action' : event.to ? stateMark(stateAfter(event)) : 'removed',
         event.explanation,
     ]);
     return table('Changes', ['Time', 'Service', 'State', 'Why'], rows);

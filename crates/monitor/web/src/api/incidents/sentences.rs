@@ -18,6 +18,9 @@ use heartprobe_live::testing::{incident, sample};
 use heartprobe_verdicts::cause::legacy;
 use probe_common::index::TargetIndex;
 
+use heartprobe_history::PastEvent;
+use heartprobe_live::events::Subject;
+
 use super::first_step;
 use crate::api::paging::PagingReport;
 
@@ -189,6 +192,8 @@ fn all_sentences_read_as_approved() {
 #[test]
 fn stored_causes_read_like_current_ones() {
     for cause in causes::all() {
-        assert_eq!(legacy::reword(&legacy::words(&cause)), cause.to_string());
+        let host = Subject::Target(target("web", "web-1"));
+        let event = PastEvent::new(1, 0, &host, [None; 2], &cause);
+        assert_eq!(event.explanation(), cause.to_string());
     }
 }

@@ -4,6 +4,7 @@ use std::{net::IpAddr, sync::Arc};
 
 use heartprobe_verdicts::{
     cause::{Cause, DeadService},
+    check_failure::{CheckFailure, CheckFailureKind, FailedCheck},
     connection::{FailedProbe, Failure},
     rejection::RejectionReason,
     trace::PathEnd,
@@ -24,7 +25,14 @@ pub fn all() -> Vec<Cause> {
         failure: Failure::Status(503),
         redirected_to: Some("https://login.example.org".into()),
     };
+    let checked = |kind, number, output: &str| {
+        Cause::ServiceSilent("app".into()).with_checks(vec![FailedCheck {
+            service: "app".into(),
+            failure: CheckFailure::new(kind, number, b"pg_isready", output.as_bytes()),
+        }])
+    };
     let mut causes = every! {
+        Cause::Checked(_) => [checked(CheckFailureKind::HttpStatus, 503, "disk is full")],
         Cause::NoResult => [Cause::NoResult],
         Cause::Renamed => [Cause::Renamed],
         Cause::Answers => [Cause::Answers],
@@ -80,6 +88,19 @@ pub fn all() -> Vec<Cause> {
     causes.extend(RejectionReason::ALL.map(|reason| Cause::Rejected(3, reason, Some(router))));
     let failures = (0..100).map_while(Failure::from_number);
     causes.extend(failures.map(|failure| Cause::Failed(failure.into())));
+    let kinds = (1..).map(CheckFailureKind::from_number);
+    causes.extend(
+        kinds
+            .take_while(|&kind| kind != CheckFailureKind::Other)
+            .map(|kind| {
+                let number = match kind {
+                    CheckFailureKind::TimedOut | CheckFailureKind::OldFile => 60_000,
+                    CheckFailureKind::HttpStatus => 503,
+                    _ => 2,
+                };
+                checked(kind, number, "")
+            }),
+    );
     causes
 }
 
