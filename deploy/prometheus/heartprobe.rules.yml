@@ -441,8 +441,8 @@ groups:
         keep_firing_for: 5m
         labels: {severity: warning}
         annotations:
-          summary: An action leaves hosts as they are, because too many are down.
-          description: 'The action {{ $labels.rule }} would act on {{ $value }} more hosts if at_most allowed it.'
+          summary: 'The action {{ $labels.rule }} has reached its safety limit, and skips some failed hosts. Run heartprobe status to see which.'
+          description: 'Because of at_most, the action {{ $labels.rule }} has skipped {{ $value }} hosts. If heartprobe status names none, they have recovered, and this alert ends within five minutes.'
           runbook_url: file:///usr/share/doc/heartprobe/docs/runbooks.md#heartprobeactionlimited
 
       - alert: HeartprobeActionFailing
