@@ -159,7 +159,7 @@ impl Agreement {
         changed
     }
 
-    /// Returns what all monitors know the one with this number by; `None` if nobody has it.
+    /// Returns the cluster-wide key for an index, if that index is in use.
     pub fn key(&self, number: u32) -> Option<u64> {
         Some(self.keys.get(number)).filter(|&key| key != NOBODY)
     }

@@ -210,7 +210,7 @@ impl Heartbeats {
         self.known.get(number.get())?.as_ref()
     }
 
-    /// Returns the same to be changed.
+    /// Returns the service's session mutably.
     fn get_mut(&mut self, number: ServiceIndex) -> Option<&mut ServiceSession> {
         self.known.get_mut(number.get())?.as_mut()
     }

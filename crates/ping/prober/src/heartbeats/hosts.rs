@@ -62,7 +62,7 @@ impl ServiceHosts {
         self.place(target).map(|place| &self.list[place])
     }
 
-    /// Returns the same to be changed.
+    /// Returns the host's services mutably.
     pub(super) fn get_mut(&mut self, target: TargetIndex) -> Option<&mut HostServices> {
         self.place(target).map(|place| &mut self.list[place])
     }
