@@ -80,7 +80,7 @@ pub enum AgentNote {
 
 impl AgentNote {
     /// Returns the notes of a failure. A sender gives each new failure of a service another
-    /// `revision`. The first part comes last, so that no monitor shows a failure before its output.
+    /// `revision`. The first part comes last.
     pub fn of_failure(failure: &CheckFailure, revision: u8) -> Vec<Self> {
         let CheckFailure {
             kind,
@@ -111,6 +111,17 @@ impl AgentNote {
             })
         });
         parts.collect()
+    }
+
+    /// Returns the notes of a failure in two lists: those that a monitor needs to show its kind,
+    /// number and program, and those with the rest of its output.
+    pub fn of_reason_and_output(failure: &CheckFailure, revision: u8) -> [Vec<Self>; 2] {
+        let mut output = Self::of_failure(failure, revision);
+        let needed = (HEAD_LENGTH + failure.program.len()).div_ceil(PART_LENGTH);
+        [
+            output.split_off(output.len().saturating_sub(needed)),
+            output,
+        ]
     }
 
     /// Returns the note as a message. `beat` is a heartbeat of the service, from which the note

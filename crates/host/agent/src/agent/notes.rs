@@ -1,7 +1,8 @@
 //! When the monitors are told why a service fails, and of its restarts. It has no clock.
 //!
 //! No monitor answers a note, so each is repeated: a failure for as long as it lasts, which also
-//! serves a monitor that has restarted.
+//! serves a monitor that has restarted. Notes share the monitor's socket with heartbeats, and a
+//! whole fleet can fail at once, so the output is sent one part at a time.
 
 use std::time::Duration;
 
@@ -11,8 +12,11 @@ use heartprobe_verdicts::{
 };
 use tokio::time::Instant;
 
-/// The time until the first repetition. That of a failure then doubles.
+/// The time until the first repetition, and between the parts of a new line of output.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
+
+/// The time between two parts of a line of output that is being repeated.
+const OUTPUT_PAUSE: Duration = Duration::from_secs(5);
 
 /// How long a line of output is kept if nothing else changes. It may have a timestamp.
 const LINE_LIFETIME: Duration = Duration::from_mins(1);
@@ -32,8 +36,32 @@ pub struct NoteSchedule {
 struct ScheduledFailure {
     failure: CheckFailure,
     since: Instant,
+    /// When its kind, number and program are sent next, and the pause that follows.
     due: Instant,
     pause: Duration,
+    /// When the next part of its output is sent, and how many were sent before.
+    output_due: Instant,
+    output_sent: usize,
+}
+
+impl ScheduledFailure {
+    fn take_due(&mut self, revision: u8, now: Instant) -> Vec<AgentNote> {
+        let [mut due, output] = AgentNote::of_reason_and_output(&self.failure, revision);
+        if self.due <= now {
+            (self.due, self.pause) = (now + self.pause, REPEAT_INTERVAL);
+        } else {
+            due.clear();
+        }
+        if self.output_due <= now && !output.is_empty() {
+            due.push(output[self.output_sent % output.len()]);
+            self.output_sent += 1;
+            let is_new = self.output_sent < output.len();
+            let pause = if is_new { FIRST_PAUSE } else { OUTPUT_PAUSE };
+            // Counting from `now` would miss every other of the agent's turns.
+            self.output_due = now.max(self.output_due + pause);
+        }
+        due
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -63,11 +91,13 @@ impl NoteSchedule {
                 since: now,
                 due: now,
                 pause: FIRST_PAUSE,
+                output_due: now + FIRST_PAUSE,
+                output_sent: 0,
             });
         }
     }
 
-    /// Makes the failure due at once, because monitors drop it at any later heartbeat.
+    /// Makes the reason due at once, because monitors drop it at any later heartbeat.
     pub fn renew(&mut self, now: Instant) {
         if let Some(known) = &mut self.failure {
             (known.due, known.pause) = (now, FIRST_PAUSE);
@@ -87,10 +117,8 @@ impl NoteSchedule {
     /// Returns the notes to send now.
     pub fn take_due(&mut self, now: Instant) -> Vec<AgentNote> {
         let mut due = Vec::new();
-        if let Some(known) = self.failure.as_mut().filter(|known| known.due <= now) {
-            due = AgentNote::of_failure(&known.failure, self.revision);
-            known.due = now + known.pause;
-            known.pause = REPEAT_INTERVAL.min(2 * known.pause);
+        if let Some(known) = &mut self.failure {
+            due = known.take_due(self.revision, now);
         }
         self.restarts.retain_mut(|restart| {
             let age = now.duration_since(restart.at);
@@ -114,33 +142,51 @@ mod tests {
 
     use super::*;
 
-    /// Returns the seconds at which notes are sent, if the check at each second has this result.
+    /// Returns the second of each note that is sent, if the check at each second has this result.
     fn times(result: impl Fn(u64) -> Option<(u32, String)>) -> Vec<u64> {
         let (mut schedule, begin) = (NoteSchedule::default(), Instant::now());
-        let is_due = |&second: &u64| {
+        let sent = |second: u64| {
             let now = begin + Duration::from_secs(second);
             let failure = result(second).map(|(status, body)| {
                 CheckFailure::new(CheckFailureKind::HttpStatus, status, b"", body.as_bytes())
             });
             schedule.set_failure(failure, now);
-            !schedule.take_due(now).is_empty()
+            vec![second; schedule.take_due(now).len()]
         };
-        (0..64).filter(is_due).collect()
+        (0..64).flat_map(sent).collect()
     }
 
     #[test]
     fn failure_is_repeated_while_it_lasts() {
         let lasting = |_| Some((503, "full".into()));
-        assert_eq!(times(lasting), [0, 1, 3, 7, 15, 30, 45, 60]);
-        assert_eq!(times(|second| lasting(0).filter(|_| second < 5)), [0, 1, 3]);
+        assert_eq!(times(lasting), [0, 1, 16, 31, 46, 61]);
+        assert_eq!(times(|second| lasting(0).filter(|_| second < 5)), [0, 1]);
         let changing = |second| Some((if second < 40 { 503 } else { 500 }, String::new()));
-        assert_eq!(times(changing), [0, 1, 3, 7, 15, 30, 40, 41, 43, 47, 55]);
+        assert_eq!(times(changing), [0, 1, 16, 31, 40, 41, 56]);
     }
 
     #[test]
     fn line_with_a_timestamp_is_news_once_a_minute() {
-        let stamped = |second| Some((503, format!("{second}: full")));
-        assert_eq!(times(stamped), [0, 1, 3, 7, 15, 30, 45, 60, 61, 63]);
+        let stamped = |second| Some((503, format!("{second}")));
+        assert_eq!(times(stamped), [0, 1, 16, 31, 46, 60, 61]);
+    }
+
+    #[test]
+    fn output_is_sent_one_part_at_a_time() {
+        let line = "disk /var/lib/app is full";
+        let failure = CheckFailure::new(CheckFailureKind::HttpStatus, 503, b"", line.as_bytes());
+        let [reason, output] = AgentNote::of_reason_and_output(&failure, 1);
+        let (mut schedule, begin) = (NoteSchedule::default(), Instant::now());
+        schedule.set_failure(Some(failure), begin);
+        assert_eq!(schedule.take_due(begin), reason);
+        let mut sent = Vec::new();
+        for second in 1..20 {
+            for note in schedule.take_due(begin + Duration::from_secs(second)) {
+                let part = output.iter().position(|&part| part == note);
+                sent.extend(part.map(|part| (second, part)));
+            }
+        }
+        assert_eq!(sent, [(1, 0), (2, 1), (3, 2), (8, 0), (13, 1), (18, 2)]);
     }
 
     #[test]

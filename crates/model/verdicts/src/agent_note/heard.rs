@@ -103,10 +103,11 @@ impl HeardNotes {
         let stamp = NoteStamp { boot, time, at };
         match AgentNote::decode(message)? {
             AgentNote::Failure(part) => {
+                let holds = self.failure(beat, at).is_some();
                 if !stamp.is_outdated(beat, Duration::ZERO)
                     && stamp.advance(&mut self.failure_stamp, beat)
                 {
-                    self.add_part(message.epoch, part);
+                    self.add_part(message.epoch, part, holds);
                 }
                 None
             }
@@ -124,14 +125,26 @@ impl HeardNotes {
         }
     }
 
-    fn add_part(&mut self, epoch: u32, part: FailurePart) {
+    /// `holds` says whether the known failure held when this part arrived.
+    fn add_part(&mut self, epoch: u32, part: FailurePart, holds: bool) {
         let (revision, count) = ((epoch, part.revision), usize::from(part.last) + 1);
         if (revision, count) != (self.revision, self.parts.len()) {
             (self.revision, self.parts) = (revision, vec![None; count]);
         }
         let known = &mut self.parts[usize::from(part.index)];
-        if known.replace(part.bytes) != Some(part.bytes) {
-            self.failure = join(&self.parts).map(Arc::new);
+        if known.replace(part.bytes) == Some(part.bytes) && holds {
+            return;
+        }
+        let joined = join(&self.parts);
+        // A new line takes seconds to arrive. The old one stays until then, or it would flicker.
+        let has_same_reason = |old: &Arc<CheckFailure>| {
+            (joined.as_ref()).is_none_or(|new| new.reason() == old.reason())
+        };
+        let keeps_line = holds
+            && self.parts.contains(&None)
+            && self.failure.as_ref().is_some_and(has_same_reason);
+        if !keeps_line {
+            self.failure = joined.map(Arc::new);
         }
     }
 

@@ -110,7 +110,29 @@ fn parts_of_a_failure_add_up_over_repetitions() {
 
     let next = AgentNote::of_failure(&status(503, "disk /var/lib/xyz is gone"), 2);
     monitor.hear(&sent(&next[1..], 7, 3), 3);
-    assert_eq!(monitor.shown(3), "HTTP 503", "two lines are never mixed");
+    // Two lines are never mixed.
+    assert_eq!(monitor.shown(3), "HTTP 503 (disk /var/lib/app is full)");
+    monitor.hear(&sent(&next[..1], 7, 4), 4);
+    assert_eq!(monitor.shown(4), "HTTP 503 (disk /var/lib/xyz is gone)");
+
+    for (revision, second, why) in [(3, 5, "another reason"), (4, 100, "it has expired")] {
+        let other = AgentNote::of_failure(&status(500, "out of memory"), revision);
+        monitor.hear(&sent(&other[1..], 7, second), second);
+        assert_eq!(monitor.shown(second), "HTTP 500", "{why}");
+        monitor.hear(&sent(&other[..1], 7, second), second);
+    }
+}
+
+#[test]
+fn reason_of_a_failure_needs_no_part_of_its_output() {
+    let failure = CheckFailure::new(CheckFailureKind::ExitCode, 2, b"pg_isready", &[b'o'; 120]);
+    let [reason, output] = AgentNote::of_reason_and_output(&failure, 1);
+    assert_eq!([reason.len(), output.len()], [2, 12]);
+    let mut monitor = Listener::default();
+    monitor.hear(&sent(&reason, 7, 1), 1);
+    assert_eq!(monitor.shown(1), "pg_isready exited with 2");
+    monitor.hear(&sent(&output, 7, 2), 2);
+    assert_eq!(monitor.shown(2), failure.to_string());
 }
 
 #[test]
