@@ -97,7 +97,10 @@ impl HeardNotes {
         senders: &Senders,
     ) -> Option<RestartNote> {
         let (boot, time) = (message.boot, sender_time(message.time));
-        if boot != beat.boot && senders.latest(boot) != 0 {
+        // A boot that has only announced a restart is known too, but began after the heartbeat.
+        let latest = senders.latest(boot);
+        let is_current = message.time <= at.since(beat.at) && !is_later(latest, time);
+        if boot != beat.boot && latest != 0 && !is_current {
             return None;
         }
         let stamp = NoteStamp { boot, time, at };

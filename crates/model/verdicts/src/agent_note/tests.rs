@@ -100,6 +100,19 @@ fn failure_of_an_earlier_boot_is_refused() {
 }
 
 #[test]
+fn failure_of_a_boot_that_has_only_announced_a_restart_is_shown() {
+    let mut monitor = Listener::default();
+    monitor.beat(7, 100);
+    monitor.senders.remember(8, sender_time(20 * SECOND));
+    monitor.hear(&failure(404, 8, 10), 150);
+    assert_eq!(monitor.shown(150), "", "it is older than the announcement");
+    monitor.hear(&failure(500, 8, 20), 150);
+    assert_eq!(monitor.shown(150), "HTTP 500");
+    monitor.hear(&failure(503, 8, 200), 330);
+    assert_eq!(monitor.shown(330), "HTTP 503");
+}
+
+#[test]
 fn parts_of_a_failure_add_up_over_repetitions() {
     let notes = AgentNote::of_failure(&status(503, "disk /var/lib/app is full"), 1);
     let mut monitor = Listener::default();
