@@ -91,11 +91,6 @@ impl RestartHistory {
         self.ended = Some(now);
     }
 
-    /// Takes the latest restart off the count of the hour, because its command never ran.
-    pub fn refund(&mut self) {
-        self.restarts.pop_back();
-    }
-
     /// Records a failed check at `now`, and returns what to do. `memory` is the host's available memory in percent.
     pub fn fail(&mut self, limits: RestartLimits, memory: Option<u8>, now: Instant) -> RestartStep {
         self.failed = self.failed.saturating_add(1);
@@ -217,22 +212,6 @@ mod tests {
             history.end(at(92));
             assert_eq!(next(&mut history, 92), Some(122));
         }
-    }
-
-    #[test]
-    fn start_by_systemd_uses_up_no_restart() {
-        let (mut history, now) = (RestartHistory::default(), Instant::now());
-        let once = RestartLimits {
-            failures: 1,
-            per_hour: 1,
-            ..LIMITS
-        };
-        assert_eq!(history.fail(once, Some(10), now), RestartStep::Restart);
-        history.refund();
-        history.end(now);
-        assert_eq!(history.fail(once, Some(10), now), RestartStep::Wait);
-        let later = now + once.wait;
-        assert_eq!(history.fail(once, Some(10), later), RestartStep::Restart);
     }
 
     #[test]

@@ -279,13 +279,6 @@ impl ServiceWatch {
         }
     }
 
-    /// Takes back its last restart, for which a start by systemd has stood in.
-    pub fn refund_restart(&mut self) {
-        if let Some(watched) = &mut self.watched {
-            watched.restarts.refund();
-        }
-    }
-
     /// Counts its last check if that found a fault, and returns how to restart the service if that
     /// is due. `memory` is the host's available memory in percent.
     pub fn due_restart(&mut self, memory: Option<u8>, now: Instant) -> Option<RestartConfig> {

@@ -54,10 +54,8 @@ impl RestartNews {
     pub fn apply(&self, services: &mut [ServiceWatch], now: Instant) {
         let Self { restart, phase } = self;
         for service in services {
-            match *phase {
-                _ if service.name != restart.service => {}
-                Some(phase) => service.notes.add_restart(restart.number, phase, now),
-                None => service.refund_restart(),
+            if let Some(phase) = phase.filter(|_| service.name == restart.service) {
+                service.notes.add_restart(restart.number, phase, now);
             }
             if *phase != Some(RestartPhase::Started) && restart.covers(service) {
                 service.end_restart(now);
