@@ -3,8 +3,9 @@
 //!
 //! Topics precede each ballot, so a reason arrives before the vote that it explains.
 
-use std::sync::Arc;
+use std::{future::pending, sync::Arc};
 
+use futures_util::future::BoxFuture;
 use heartprobe_fleet::ServiceId;
 use heartprobe_live::{
     agent_restarts::{AgentRestart, AgentRestarts, RestartStep},
@@ -87,6 +88,15 @@ impl Announcer for NoteFeed<'_> {
         };
         std::iter::from_fn(next).take(MESSAGES_PER_BALLOT).collect()
     }
+
+    fn changed(&mut self) -> BoxFuture<'_, ()> {
+        let has_backlog = self.has_backlog();
+        Box::pin(async move {
+            if !has_backlog {
+                pending::<()>().await;
+            }
+        })
+    }
 }
 
 impl Topic for AgentNoteTopic {
@@ -121,6 +131,7 @@ impl Topic for AgentNoteTopic {
 
 #[cfg(test)]
 mod tests {
+    use futures_util::FutureExt as _;
     use heartprobe_fleet::TargetId;
     use heartprobe_live::testing::sample;
     use heartprobe_verdicts::{cause::Cause, check_failure::CheckFailureKind};
@@ -161,6 +172,19 @@ mod tests {
         assert!(known().is_some());
         peer.set_heard(1, Moment(0));
         assert_eq!(known(), None);
+    }
+
+    #[test]
+    fn backlog_of_failures_does_not_wait_for_the_next_second() {
+        let [observer, peer] = [(); 2].map(|()| AgentNoteTopic(sample().live));
+        for key in 0..1_500 {
+            observer.0.check_failures.set(key, Some(Arc::default()));
+        }
+        let stream = &mut *observer.announcer(0);
+        for has_backlog in [true, false] {
+            pass(stream, &peer);
+            assert_eq!(stream.changed().now_or_never().is_some(), has_backlog);
+        }
     }
 
     #[test]

@@ -158,6 +158,13 @@ impl CheckFailures {
 }
 
 impl NoteFeed<'_> {
+    /// Returns whether any failure or restart is still to be taken.
+    pub fn has_backlog(&self) -> bool {
+        let known = self.board.lock();
+        let unread = known.unread.get(&self.number);
+        unread.is_some_and(|(keys, restarts)| !keys.is_empty() || !restarts.is_empty())
+    }
+
     /// Takes up to `limit` changed failures by their keys. `None` withdraws a failure.
     pub fn take_failures(&self, limit: usize) -> Vec<(u64, Option<CheckFailure>)> {
         let known = &mut *self.board.lock();
