@@ -52,6 +52,10 @@ fn incident_follows_the_most_common_reason_without_a_new_page() {
     world.hosts.checks.clear();
     assert_eq!(reason(world), None, "the agents have died");
     fail(world, 500, "");
+    let first = rack(1).start;
+    world.hosts.checks.retain(|&host, _| host == first);
+    assert_eq!(reason(world), None, "one host does not stand for all");
+    fail(world, 500, "");
     assert_eq!(reason(world).unwrap(), "HTTP 500");
 
     world.hosts.checks.clear();

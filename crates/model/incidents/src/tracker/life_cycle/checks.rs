@@ -42,13 +42,15 @@ pub fn update(step: &Step<'_>, ledger: &mut Ledger) {
 
 fn read(step: &Step<'_>, open: &mut OpenIncident, clock: Clock) {
     let sample = open.affected().step_by(open.members.len() / SAMPLE + 1);
-    let found: Vec<_> = (sample.filter_map(|host| step.view.failed_checks(host))).collect();
+    let mut found: Vec<_> = (sample.filter_map(|host| step.view.failed_checks(host))).collect();
     let has_dead = !found.is_empty();
     let looping = open.incident.crash_loop.as_ref();
     let service = (looping.map(|crashes| &*crashes.service)).or(open.headline().service.as_deref());
-    let mut checks = found.concat();
-    checks.retain(|check| service.is_none_or(|service| *check.service == *service));
-    let check = most_common(checks);
+    for checks in &mut found {
+        checks.retain(|check| service.is_none_or(|service| *check.service == *service));
+    }
+    let without_reason = found.iter().filter(|checks| checks.is_empty()).count();
+    let check = most_common(found.concat(), without_reason);
     let is_unexplained = has_dead && check.is_none();
     let since = open.unexplained_since.unwrap_or(clock);
     open.unexplained_since = is_unexplained.then_some(since);
@@ -69,11 +71,14 @@ fn is_alike(one: &FailedCheck, other: &FailedCheck) -> bool {
     one.service == other.service && one.failure.reason() == other.failure.reason()
 }
 
-/// Returns the most common reason, with its most common output. The order of hosts does not matter,
-/// because the monitors of a cluster number them differently.
-fn most_common(mut checks: Vec<FailedCheck>) -> Option<FailedCheck> {
+/// Returns the most common reason, with its most common output; `None` if more hosts are
+/// `without_reason`. The order of hosts does not matter, because the monitors of a cluster number
+/// them differently.
+fn most_common(mut checks: Vec<FailedCheck>, without_reason: usize) -> Option<FailedCheck> {
     checks.sort_unstable();
-    let alike = (checks.chunk_by(is_alike)).min_by_key(|alike| Reverse(alike.len()))?;
+    let alike = (checks.chunk_by(is_alike))
+        .filter(|alike| alike.len() >= without_reason)
+        .min_by_key(|alike| Reverse(alike.len()))?;
     let equal = alike.chunk_by(FailedCheck::eq);
     Some(equal.max_by_key(|equal| equal.len())?[0].clone())
 }
