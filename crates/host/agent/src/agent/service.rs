@@ -315,7 +315,8 @@ impl ServiceWatch {
 
     /// Logs if its check has not ended for too long.
     pub fn log_if_overdue(&mut self, now: Instant, metrics: &Metrics) {
-        let was_alive = self.watched.as_ref().is_some_and(|w| w.passed.is_some());
+        let was_alive = (self.watched.as_ref())
+            .is_some_and(|watched| watched.passed.is_some() && watched.failure.is_none());
         if was_alive && !self.is_alive(now) {
             let overdue = CheckResult {
                 outcome: Err(Failure::Unclear("its check is overdue".into())),

@@ -208,3 +208,16 @@ fn failure_is_reported_only_after_guard_has_seen_it() {
     assert!(timeline.beats(11)[0].reports_failure());
     assert_eq!(timeline.service.report_due(), None);
 }
+
+#[test]
+fn check_that_cannot_look_is_not_logged_as_overdue() {
+    let mut timeline = Timeline::new(&wanted("true"));
+    timeline.check(0, Ok(()));
+    timeline.check(1, unclear());
+    let other = Failure::unclear(CheckFailureKind::CannotRun, "missing".into());
+    timeline.check(2, Err(other));
+    let later = timeline.at(70);
+    timeline.service.log_if_overdue(later, &Metrics::new());
+    let (_, since) = timeline.service.watched.unwrap().logged_reason.unwrap();
+    assert!(since < later, "the new reason is still to be logged");
+}
