@@ -193,6 +193,10 @@ impl Agent {
         }
         notify(&[NotifyState::Stopping]);
         self.announce_restart().await;
+        while let Some(news) = self.restarts.abort().await {
+            news.apply(&mut self.services, Instant::now());
+            self.beat(|_| false);
+        }
         self.reflector.map_or(Ok(()), HostReflector::stop)
     }
 

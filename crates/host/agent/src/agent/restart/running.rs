@@ -8,7 +8,7 @@ use heartprobe_verdicts::agent_note::RestartPhase;
 use prometheus::IntCounter;
 use tokio::{
     sync::mpsc,
-    task::{Id, JoinSet},
+    task::{Id, JoinError, JoinSet},
     time::{Instant, sleep, timeout},
 };
 
@@ -71,6 +71,8 @@ struct Restart {
     /// Identifies it to the monitors, also across restarts of the agent.
     number: u64,
     argv: Vec<String>,
+    /// Whether its command has begun.
+    has_begun: bool,
 }
 
 impl Restart {
@@ -103,6 +105,7 @@ impl RunningRestarts {
             service: service.into(),
             number: clock::unix_millis(),
             argv: config.command.argv.clone(),
+            has_begun: false,
         };
         let begun = self.begun.0.clone();
         let task = self
@@ -115,14 +118,29 @@ impl RunningRestarts {
     pub async fn next(&mut self) -> Option<RestartNews> {
         let (restart, phase) = tokio::select! {
             biased;
-            Some(restart) = self.begun.1.recv() => (restart, Some(RestartPhase::Started)),
+            Some(restart) = self.begun.1.recv() => {
+                for known in self.running.values_mut() {
+                    known.has_begun |= known.service == restart.service;
+                }
+                (restart, Some(RestartPhase::Started))
+            }
             Some(ended) = self.tasks.join_next_with_id() => {
-                let (task, phase) =
-                    ended.unwrap_or_else(|panic| (panic.id(), Some(RestartPhase::Failed)));
-                (self.running.remove(&task)?, phase)
+                let task = ended.as_ref().map_or_else(JoinError::id, |&(task, _)| task);
+                let restart = self.running.remove(&task)?;
+                let interrupted = restart.has_begun.then_some(RestartPhase::Failed);
+                (restart, ended.map_or(interrupted, |(_, phase)| phase))
             }
         };
         Some(RestartNews { restart, phase })
+    }
+
+    /// Kills all restarts, and returns their remaining news one by one.
+    pub async fn abort(&mut self) -> Option<RestartNews> {
+        if self.tasks.is_empty() {
+            return None;
+        }
+        self.tasks.abort_all();
+        self.next().await
     }
 }
 
@@ -180,4 +198,38 @@ async fn run(
     }
     counters[usize::from(error.is_none())].inc();
     Some(error.map_or(RestartPhase::Succeeded, |_| RestartPhase::Failed))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        agent::{metrics::Metrics, restart::RestartLimits},
+        checks::CommandCheck,
+    };
+
+    #[tokio::test]
+    async fn aborted_restart_has_failed_if_its_command_had_begun() {
+        let config = RestartConfig {
+            unit: None,
+            command: CommandCheck::of(&["sleep", "60"]),
+            limits: RestartLimits {
+                failures: 1,
+                wait: Duration::from_secs(30),
+                per_hour: 3,
+                min_available_memory: 0,
+            },
+        };
+        let (mut restarts, metrics) = (RunningRestarts::default(), Metrics::new());
+        restarts.start("a", config.clone(), metrics.restarts("a"));
+        assert_eq!(restarts.abort().await.unwrap().phase, None);
+
+        restarts.start("a", config, metrics.restarts("a"));
+        let phases = [restarts.next().await, restarts.abort().await];
+        assert_eq!(
+            phases.map(|news| news.unwrap().phase),
+            [RestartPhase::Started, RestartPhase::Failed].map(Some)
+        );
+        assert!(restarts.abort().await.is_none());
+    }
 }
