@@ -97,6 +97,11 @@ impl NoteSchedule {
         }
     }
 
+    /// Sends no failure until the next one is set.
+    pub fn clear_failure(&mut self) {
+        self.failure = None;
+    }
+
     /// Makes the reason due at once, because monitors drop it at any later heartbeat.
     pub fn renew(&mut self, now: Instant) {
         if let Some(known) = &mut self.failure {

@@ -125,6 +125,9 @@ impl ServiceWatch {
             .as_ref()
             .is_none_or(|before| before.starts_until.is_some());
         let before = before.filter(|known| known.check == check);
+        if (before.as_ref()).is_none_or(|before| before.sends_output != wanted.sends_output) {
+            self.notes.clear_failure();
+        }
         let restarts = before.as_ref().map(|before| before.restarts.clone());
         self.watched = Some(WatchedService {
             program: wanted.check.program().to_owned(),
@@ -202,7 +205,7 @@ impl ServiceWatch {
         now: Instant,
         health: HostHealth,
     ) -> Option<Message> {
-        self.notes.set_failure(None, now);
+        self.notes.clear_failure();
         let watched = self.watched.as_ref();
         let beat = watched
             .is_none_or(|watched| watched.has_passed_lately(now))

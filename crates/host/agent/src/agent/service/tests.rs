@@ -221,3 +221,22 @@ fn check_that_cannot_look_is_not_logged_as_overdue() {
     let (_, since) = timeline.service.watched.unwrap().logged_reason.unwrap();
     assert!(since < later, "the new reason is still to be logged");
 }
+
+#[test]
+fn reload_ends_the_notes_of_another_check_or_output_setting() {
+    let with_output = |program| ServiceConfig {
+        sends_output: true,
+        ..wanted(program)
+    };
+    for (reloaded, is_sent) in [
+        (with_output("true"), true),
+        (with_output("false"), false),
+        (wanted("true"), false),
+    ] {
+        let mut timeline = Timeline::new(&with_output("true"));
+        timeline.check(0, BROKEN);
+        timeline.configure(&reloaded);
+        let notes = timeline.service.notes.take_due(timeline.begin);
+        assert_eq!(!notes.is_empty(), is_sent);
+    }
+}
