@@ -159,6 +159,12 @@ impl HeardNotes {
         self.failure.as_ref().filter(|_| holds)
     }
 
+    /// Returns whether the agent has stopped sending notes. They then serve only to refuse replays.
+    pub fn have_expired(&self, now: Moment) -> bool {
+        let mut stamps = self.failure_stamp.iter().chain(&self.restart_stamp);
+        stamps.all(|stamp| now.since(stamp.at) >= nanos(LIFETIME))
+    }
+
     /// Returns whether the heartbeat alone refuses all these notes, so that they can be forgotten.
     pub fn are_outdated(&self, beat: LastHeartbeat) -> bool {
         let is_outdated = |stamp: Option<NoteStamp>, slack| {

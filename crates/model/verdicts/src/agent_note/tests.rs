@@ -80,6 +80,8 @@ fn failure_expires_without_repetitions_although_it_is_replayed() {
     assert_eq!(monitor.shown(100), "HTTP 503", "two may be lost");
     monitor.hear(&failure(503, 7, 55), 104);
     assert_eq!(monitor.shown(105), "");
+    let expired = [104, 105].map(|second| monitor.notes.have_expired(Moment(second * SECOND)));
+    assert_eq!(expired, [false, true]);
     monitor.hear(&failure(503, 7, 55), 200);
     assert_eq!(monitor.shown(200), "");
 }

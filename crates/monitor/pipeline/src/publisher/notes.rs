@@ -61,7 +61,11 @@ impl ServiceNotes {
 
     /// Withdraws all failures that are over.
     pub fn review_all(&mut self, live: &Live, now: Moment) {
-        (self.0).retain(|&service, noted| noted.review(live, service, now));
+        // A service that never beats again would keep its place for ever.
+        let is_full = self.0.len() >= MAX_SERVICES;
+        self.0.retain(|&service, noted| {
+            noted.review(live, service, now) && !(is_full && noted.heard.have_expired(now))
+        });
         self.0.shrink_to(2 * self.0.len());
     }
 
