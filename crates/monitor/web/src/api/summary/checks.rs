@@ -19,7 +19,7 @@ pub struct FailingHosts {
     pub hosts: u32,
     /// One of them.
     pub first: TargetId,
-    /// Its check.
+    /// Its check. It has an output only if that is the same for all.
     pub check: FailedCheck,
 }
 
@@ -57,6 +57,9 @@ impl FailingHosts {
                     },
                 });
                 alike.hosts += 1;
+                if alike.check.failure.output != failure.output {
+                    alike.check.failure.output = Box::default();
+                }
             }
         }
         let mut found: Vec<_> = by_reason.into_values().collect();
