@@ -19,8 +19,9 @@
 //! announced.
 //!
 //! After a receive outage or a restart of the monitor, a session's timeout starts again. There are
-//! two exceptions:
+//! three exceptions:
 //!
+//! * Pauses and overflows only extend it. The prober counts the silence between them.
 //! * Between two heartbeats, only the first restart resets the timeout. Further restarts only pause
 //!   it. A monitor that keeps restarting therefore still finds a stopped service. A service that
 //!   has never sent a heartbeat gets up to two timeouts.

@@ -17,7 +17,7 @@ use probe_common::{
     row::Row,
 };
 
-use crate::{ports::Host, schedule::Schedule, share::ProberShare};
+use crate::{interruptions::Interruptions, ports::Host, schedule::Schedule, share::ProberShare};
 
 /// The parts of a prober get a shared reference to it. Only the prober changes its fields.
 pub(crate) struct Context {
@@ -37,6 +37,7 @@ pub(crate) struct Context {
     /// The interface of each next hop.
     pub(crate) interfaces: Arc<[InterfaceIndex]>,
     pub(crate) outages: LocalOutages,
+    pub(crate) interruptions: Interruptions,
 }
 
 impl Context {
@@ -57,6 +58,7 @@ impl Context {
             links: Vec::new(),
             interfaces: Arc::default(),
             outages: LocalOutages::default(),
+            interruptions: Interruptions::default(),
         }
     }
 

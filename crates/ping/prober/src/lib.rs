@@ -15,6 +15,7 @@ mod changes;
 mod context;
 mod follow_ups;
 mod heartbeats;
+mod interruptions;
 mod judging;
 mod ping_reason;
 mod ports;
@@ -77,6 +78,8 @@ pub struct Prober {
     // Judging.
     follow_ups: FollowUps,
     heartbeats: Heartbeats,
+    /// Until when the last turn has read the beats. A later overflow began after that.
+    beats_read_until: Moment,
     deferred: DeferredResults,
     excused: ExcusedTargets,
     fitness: Fitness,
@@ -103,6 +106,7 @@ impl Prober {
             pace: Pace::new(now),
             follow_ups: FollowUps::default(),
             heartbeats: Heartbeats::new(unknown_services),
+            beats_read_until: now,
             deferred: DeferredResults::default(),
             excused: ExcusedTargets::default(),
             fitness: Fitness::default(),
@@ -219,7 +223,11 @@ impl Prober {
 
     /// Records the overflows of sockets, and the ICMP errors.
     fn record_errors(&mut self, read: &EngineProgress, now: Moment) {
+        let read_before = std::mem::replace(&mut self.beats_read_until, read.beats_until);
         for &port in &read.overflows {
+            if self.context.ports.is_for_beats(port.number) {
+                self.context.interruptions.overflow(port, read_before, now);
+            }
             self.context.outages.overflow(port, now);
             self.fitness.overflow(&self.context, port, now);
         }

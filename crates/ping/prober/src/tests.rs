@@ -1,5 +1,6 @@
 //! Tests the prober as a whole, in virtual time.
 
+mod interruptions;
 mod limits;
 mod loss;
 mod simulation;

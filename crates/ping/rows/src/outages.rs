@@ -9,6 +9,8 @@
 //! | the buffer of a socket was full | what comes in at the port of that socket |
 //! | the monitor was stopped, or its machine suspended | everything |
 //!
+//! For sessions, the prober also remembers earlier pauses and overflows, because these can recur.
+//!
 //! A few lost frames do not make an outage. Each of them explains one missing pong, see [`LocalOutages::claim_lost_frame`].
 //!
 //! The outage of a removed interface, such as a tunnel, lasts until an interface of the same name
@@ -292,7 +294,8 @@ impl LocalOutages {
         known.find(|known| known.interface.index == interface)
     }
 
-    fn relied_on_since(&self, interface: InterfaceIndex) -> Option<Moment> {
+    /// Works like [`Self::receives_since`], but ignores pauses and overflows.
+    pub fn relied_on_since(&self, interface: InterfaceIndex) -> Option<Moment> {
         if let Some(known) = self.known(interface) {
             return known.since;
         }

@@ -73,7 +73,7 @@ impl Heartbeats {
         let last_beat = Moment(newest.at);
         let interface = self.beat_interface(context, known, last_beat);
         let (mut silence, carried) =
-            silence(context, (service, known), interface, last_beat, limits, now);
+            silence(context, (service, known), interface, newest, limits, now);
         silence.restarts = known.memory.restart.is_announced_by(newest.seq);
         let answered = self
             .hosts
@@ -250,16 +250,17 @@ fn cause_by_beats(
     }
 }
 
-/// Returns how long a service has been silent at `now`, whose last beat came at `last_beat`, and for how much of that time
+/// Returns how long a service has been silent at `now`, whose last beat is `newest`, and for how much of that time
 /// the monitor could have received a beat by this interface. Also returns what the next run has to carry.
 fn silence(
     context: &Context,
     (service, known): (ServiceIndex, &ServiceSession),
     interface: InterfaceIndex,
-    last_beat: Moment,
+    newest: NewestBeat,
     limits: SilenceLimits,
     now: Moment,
 ) -> (Silence, Option<CarriedSilence>) {
+    let last_beat = Moment(newest.at);
     let host = context.row(known.target);
     // eBPF receives later beats, but may leave any that asks for an ack to the socket. During a key
     // rotation, the socket also gets the first beat with the new key.
@@ -278,20 +279,34 @@ fn silence(
     });
     let receives_since = context.outages.receives_since(interface, port);
     let last = last_beat.max(known.begun);
-    let outage = receives_since.unwrap_or_default().max(known.hidden);
     let stopped = context
         .observed
         .long_stop
         .get()
         .copied()
         .unwrap_or_default();
-    let hidden = if last_beat == Moment(0) {
-        outage
-    } else {
-        limits.hidden_until(last, outage, context.outages.last_long().max(stopped))
-    };
     // The limits already contain what earlier terms allowed.
-    let hidden = hidden.since(last.max(known.stricter_since));
+    let first_counted = last.max(known.stricter_since);
+    let counts_after = |outage: Option<Moment>| {
+        let outage = outage.unwrap_or_default().max(known.hidden);
+        let hidden = if last_beat == Moment(0) {
+            outage
+        } else {
+            limits.hidden_until(last, outage, context.outages.last_long().max(stopped))
+        };
+        hidden.max(first_counted)
+    };
+    let mut counts_from = counts_after(receives_since);
+    // Unlike other outages, pauses and overflows do not start the timeout again.
+    let link_works_from = counts_after(context.outages.relied_on_since(interface));
+    if link_works_from < counts_from {
+        let rhythm = known.rhythm(newest);
+        let counted = (context.interruptions).silence(rhythm, port, link_works_from, now);
+        if counted > 0 {
+            counts_from = counts_from.min(now.saturating_sub(counted));
+        }
+    }
+    let hidden = counts_from.since(first_counted);
     // A beat may have waited in a socket while its service was configured.
     let age = (last_beat != Moment(0)).then(|| now.since(last));
     let (carried, after) = known.rare.carried;

@@ -25,6 +25,7 @@ use probe_common::{
 };
 
 use super::rare::{DuplicateSender, Rare};
+use crate::interruptions::BeatRhythm;
 
 /// How far the remembered time of a sender may lag behind its newest beat.
 const MAX_SENDER_LAG: Duration = Duration::from_hours(24);
@@ -61,6 +62,8 @@ pub(crate) struct ServiceSession {
     pub(super) rare: Rare,
     /// The first beat of the current sender that counts.
     pub(super) first_seq: u32,
+    /// When that beat arrived.
+    first_arrival: Moment,
     /// Missing beats up to this number count as lost.
     pub(super) settled: u32,
     /// The number of the newest beat at an earlier check, and a time by which it had arrived.
@@ -115,6 +118,7 @@ impl ServiceSession {
             since: now,
             rare: Rare::default(),
             first_seq: 0,
+            first_arrival: now,
             settled: 0,
             newest: (0, Moment(0)),
             checked_seq: 0,
@@ -129,7 +133,7 @@ impl ServiceSession {
     pub(super) fn resume(&mut self, memory: Arc<SessionMemory>, row: &Row, lost: u32, now: Moment) {
         let newest = row.newest_beat();
         self.memory = memory;
-        self.first_seq = newest.seq;
+        (self.first_seq, self.first_arrival) = (newest.seq, Moment(newest.at));
         self.settled = newest.seq;
         self.newest = (newest.seq, now);
         self.checked_seq = newest.seq;
@@ -282,6 +286,15 @@ impl ServiceSession {
         self.policy_limits(newest.session).interval * 5 / 4
     }
 
+    /// Returns how often its sender has been seen to beat.
+    pub(super) fn rhythm(&self, newest: NewestBeat) -> BeatRhythm {
+        BeatRhythm::new(
+            self.policy_limits(newest.session),
+            Moment(newest.at).since(self.first_arrival),
+            newest.seq.wrapping_sub(self.first_seq),
+        )
+    }
+
     /// Records a beat of a duplicate sender from this source at `now`. Returns the sources of both senders once they have overlapped
     /// for longer than a session. A short overlap is normal when a running service is replaced.
     pub(super) fn record_duplicate(
@@ -352,7 +365,7 @@ impl ServiceSession {
             self.rare.edit().stray_until = Moment(0);
         }
         self.wants_acks = first.wants_ack();
-        self.first_seq = first.seq;
+        (self.first_seq, self.first_arrival) = (first.seq, now);
         self.settled = first.seq;
         self.newest = (first.seq, now);
         self.beats_before = row.received();

@@ -15,6 +15,7 @@ impl Prober {
     /// Checks whether the monitor was paused since its last turn.
     pub(crate) fn excuse_pause(&mut self, now: Moment, boot_time: BootTime) {
         if let Some(pause) = self.context.outages.measure_turn(now, boot_time) {
+            self.context.interruptions.pause(pause, now);
             self.forget_misses(pause, now);
         }
     }

@@ -58,6 +58,8 @@ pub struct Figures {
     /// For how long hosts were held dead that came back, and how often a service was, ns.
     pub dead_time: u64,
     pub service_deaths: u64,
+    /// When a service was last found dead, ns.
+    pub last_service_death: u64,
     /// For each host the time that passed, ns.
     pub host_time: u128,
 }
@@ -70,6 +72,7 @@ impl Figures {
         self.deaths += other.deaths;
         self.dead_time += other.dead_time;
         self.service_deaths += other.service_deaths;
+        self.last_service_death = self.last_service_death.max(other.last_service_death);
         self.host_time += other.host_time;
     }
 }
@@ -231,8 +234,10 @@ impl<'a> World<'a> {
                     self.figures.opinions += 1;
                     let is_death = service.is_none() && state == State::Dead;
                     self.figures.deaths += u64::from(is_death);
-                    self.figures.service_deaths +=
-                        u64::from(service.is_some() && state == State::Dead);
+                    if service.is_some() && state == State::Dead {
+                        self.figures.service_deaths += 1;
+                        self.figures.last_service_death = now;
+                    }
                     if is_death {
                         self.dead.insert(target, now);
                     } else if service.is_none() {

@@ -59,6 +59,8 @@ pub struct ServiceTruth {
     switch: u64,
     /// How many further beats may be missing because its host loses pings.
     excused: u64,
+    /// The time between its beats, ns; `None`: as the monitor expects.
+    interval: Option<u64>,
 }
 
 impl ServiceTruth {
@@ -248,6 +250,7 @@ impl<'a> Oracle<'a> {
                 may_be_quiet_until: sender.quiet_until(),
                 announced: sender.announced(),
                 switch,
+                interval: self.scenario.beat_interval,
                 excused: if class.retries && (simulated.has_missed || simulated.troubles > 0) {
                     10
                 } else {

@@ -147,6 +147,8 @@ pub struct Scenario {
     pub xdp: [bool; LINKS],
     /// Datagrams that one turn reads.
     pub reads: usize,
+    /// The time between two beats of every sender, ns; `None`: as the monitor expects.
+    pub beat_interval: Option<u64>,
     /// Each group's settings, and its other ones.
     pub groups: Vec<[Class; 2]>,
     pub hosts: Vec<HostPlan>,
@@ -163,6 +165,7 @@ impl Scenario {
             seed: 0,
             xdp: [true; LINKS],
             reads: 4096,
+            beat_interval: None,
             groups: vec![groups],
             hosts: vec![HostPlan {
                 number: 0,
@@ -196,6 +199,7 @@ impl Scenario {
             seed,
             xdp: [(); LINKS].map(|()| draws.below(2) == 0),
             reads: draws.pick(&[4096, 4096, 4096, 2]),
+            beat_interval: None,
             groups,
             hosts,
             events: Vec::new(),
@@ -286,6 +290,7 @@ impl Scenario {
             seed,
             xdp: [true; LINKS],
             reads: 4096,
+            beat_interval: None,
             groups: vec![[class.clone(), class]],
             hosts: (0..hosts)
                 .map(|number| HostPlan { number, group: 0 })

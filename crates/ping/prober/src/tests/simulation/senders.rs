@@ -128,7 +128,7 @@ impl BeatSenders {
         let class = scenario.class_at(scenario.group_of(sender.host), at);
         let service = class.services.first();
         let interval = service.map_or(SECOND, |service| service.policy.limits(0).interval);
-        sender.next = at + interval;
+        sender.next = at + scenario.beat_interval.unwrap_or(interval);
         self.due.push(Reverse((sender.next, number)));
 
         let host = &network.hosts[sender.host as usize];

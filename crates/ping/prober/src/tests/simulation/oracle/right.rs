@@ -107,7 +107,7 @@ impl Expectation {
         } else if beating.runs {
             self.expect(
                 States::of([State::Up]),
-                now + limits.interval + host.delay + RECHECK + SLACK,
+                now + beating.interval.unwrap_or(limits.interval) + host.delay + RECHECK + SLACK,
             );
         } else if beating.is_reporting && host.hidden_until < now {
             self.expect(
