@@ -10,6 +10,7 @@ use probe_common::{
     icmp,
     maps::ProbeKind,
     ping::{ETHERNET_HEADER, IPV4, IPV6, VLAN},
+    siphash::Key,
     stamp::{SHORTEST_ANSWER, STAMP, STAMP_DATAGRAM, StampPacket},
     wire::{LEN, MAGIC, Packet},
 };
@@ -278,15 +279,15 @@ impl StampAnswer {
     pub fn answer(&self) -> StampPacket {
         StampPacket::from_answer(&self.udp.read::<UDP_HEADER, SHORTEST_ANSWER>())
     }
+}
 
+impl<const N: usize> Datagram<N> {
     /// Returns how many bytes follow the UDP header.
     #[inline(always)]
     pub fn payload_length(&self) -> usize {
         self.udp.u16::<4>() as usize - UDP_HEADER
     }
-}
 
-impl<const N: usize> Datagram<N> {
     #[inline(always)]
     fn find<const MAY_BE_LONGER: bool>(
         frame: &Frame,
@@ -341,10 +342,44 @@ impl<const N: usize> Datagram<N> {
     }
 }
 
-/// Returns the IP version and the destination of a UDP datagram of any length. Accepts the same
-/// headers as [`Datagram::parse`].
+/// Returns whether the payload of a UDP datagram is several messages, and the first has a valid
+/// tag. Generic XDP gets such packets from GRO or GSO, and cannot read their `gso_size`. The tag
+/// keeps junk of the same length away from the sockets.
 #[inline(always)]
-pub fn destination(frame: &Frame) -> Result<(IpVersion, (Address, u16)), Foreign> {
+pub fn has_merged_messages(frame: &Frame, keys: &[Key; 2]) -> bool {
+    let Ok(datagram) = <Datagram>::find::<true>(frame, None) else {
+        return false;
+    };
+    let length = datagram.payload_length();
+    length > LEN
+        && length.is_multiple_of(LEN)
+        && datagram.has_magic()
+        && (datagram.packet()).is_ok_and(|first| first.signer(keys).is_some())
+}
+
+/// Works like [`has_merged_messages`] at TC, where the payload, at offset `payload`, need not be in
+/// the skb's linear data.
+#[inline(always)]
+pub fn skb_has_merged_messages(tc: &TcContext, payload: usize, keys: &[Key; 2]) -> bool {
+    // Words, because a buffer on the stack must be aligned.
+    segment_length(tc) as usize == LEN
+        && tc.load::<[u64; LEN / 8]>(payload).is_ok_and(|words| {
+            Packet::from_bytes(words.map(u64::to_ne_bytes).as_flattened())
+                .is_ok_and(|first| first.signer(keys).is_some())
+        })
+}
+
+/// Returns the payload length of each datagram in a merged packet; 0 if it is not merged.
+#[inline(always)]
+pub fn segment_length(tc: &TcContext) -> u32 {
+    // SAFETY: the kernel passes a valid `__sk_buff`.
+    unsafe { (*tc.skb.skb).gso_size }
+}
+
+/// Returns the IP version, the destination and the payload's offset of a UDP datagram of any
+/// length. Accepts the same headers as [`Datagram::parse`].
+#[inline(always)]
+pub fn destination(frame: &Frame) -> Result<(IpVersion, (Address, u16), usize), Foreign> {
     let (version, at) = internet(frame, frame.head::<SHORTEST_DATAGRAM>()?)?;
     let ((header, _, protocol), to) = match version {
         IpVersion::V4 => {
@@ -360,7 +395,7 @@ pub fn destination(frame: &Frame) -> Result<(IpVersion, (Address, u16)), Foreign
         return Err(Foreign);
     }
     let port = frame.part::<UDP_HEADER>(at + header)?.u16::<2>();
-    Ok((version, (to, port)))
+    Ok((version, (to, port), at + header + UDP_HEADER))
 }
 
 /// Returns the version of IP in a frame, and the offset of its header.

@@ -66,8 +66,9 @@ pub fn receive_tc(ctx: TcContext) -> i32 {
         return TC_ACT_UNSPEC;
     }
     // Some drivers put only the headers into the skb's linear data. If the pull fails, the sockets
-    // get the message.
-    if ctx.len() <= LONGEST_MESSAGE {
+    // get the message. A merged packet is not pulled, because Linux before 6.12 may then be unable
+    // to split it again.
+    if ctx.len() <= LONGEST_MESSAGE && frame::segment_length(&ctx) == 0 {
         let _ = ctx.pull_data(ctx.len());
     }
     // SAFETY: the kernel passes a valid `__sk_buff`.

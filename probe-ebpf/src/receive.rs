@@ -44,7 +44,7 @@ pub fn receive(
     let is_message =
         |datagram: &Datagram| datagram.probe == ProbeKind::Icmp || datagram.has_magic();
     let Some(datagram) = datagram.filter(is_message) else {
-        return other(frame, interface, settings);
+        return other((frame, tc), interface, settings);
     };
     let (family, port) = (datagram.version as usize, datagram.destination.1);
     if settings.ports.contain(family, port) {
@@ -57,25 +57,35 @@ pub fn receive(
     Err(Foreign)
 }
 
-/// Handles a datagram that is not in heartprobe's format: a STAMP reply, or junk.
+/// Handles a datagram that is not in heartprobe's format: a STAMP reply, junk, or several messages
+/// that the kernel has merged. These pass to the sockets, which get them one by one. Merged STAMP
+/// replies have no tag that tells them from a flood, so they are rate-limited like junk.
 #[inline(always)]
 fn other(
-    frame: &Frame,
+    (frame, tc): (&Frame, Option<&TcContext>),
     interface: InterfaceIndex,
     settings: &Settings,
 ) -> Result<MessageFate, Foreign> {
-    let (version, (to, port)) = frame::destination(frame)?;
-    if settings.ports.contain(version as usize, port) {
+    let (version, (to, port), payload) = frame::destination(frame)?;
+    let is_for_replies = settings.ports.contain(version as usize, port);
+    if !is_for_replies && !settings.ports.is_for_beats(port) {
+        return Err(Foreign);
+    }
+    let is_merged = match tc {
+        Some(tc) => frame::skb_has_merged_messages(tc, payload, &settings.keys),
+        None => frame::has_merged_messages(frame, &settings.keys),
+    };
+    if is_merged {
+        return Err(Foreign);
+    }
+    if is_for_replies {
         return match StampAnswer::parse_answer(frame) {
             Ok(datagram) => stamp_pong(&datagram, interface, settings),
             Err(Foreign) => invalid(to, Fate::Malformed),
         }
         .map(MessageFate::Pong);
     }
-    if settings.ports.is_for_beats(port) {
-        return invalid(to, MessageFate::Beat(BeatFate::Malformed));
-    }
-    Err(Foreign)
+    invalid(to, MessageFate::Beat(BeatFate::Malformed))
 }
 
 /// Passes packets that are addressed to another machine.

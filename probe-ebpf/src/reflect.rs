@@ -14,13 +14,13 @@ use crate::{
 const TTL: u8 = 64;
 
 /// Rewrites a ping to the reflector's port into its pong, in place. The network stack gets pings
-/// for other hosts, broadcasts and multicasts, a rate-limited sample of invalid pings, and pings
-/// with IPv4 options, which a reply must not copy blindly.
+/// for other hosts, broadcasts and multicasts, a rate-limited sample of invalid pings, merged
+/// pings, and pings with IPv4 options, which a reply must not copy blindly.
 #[inline(always)]
 pub fn reflect(frame: &Frame) -> Result<Reflection, Foreign> {
     let reflector = REFLECTOR.get(0).ok_or(Foreign)?;
     let Ok(datagram) = Datagram::parse(frame) else {
-        let (_, (to, port)) = frame::destination(frame)?;
+        let (_, (to, port), _) = frame::destination(frame)?;
         let is_stamp = reflector.answers_stamp(port);
         if !(is_stamp || reflector.answers(port)) || !maps::is_local(to) {
             return Err(Foreign);
@@ -32,6 +32,9 @@ pub fn reflect(frame: &Frame) -> Result<Reflection, Foreign> {
                 return Ok(Reflection::Limited);
             }
             return answer_stamp(&datagram, reflector, now);
+        }
+        if frame::has_merged_messages(frame, &reflector.keys) {
+            return Err(Foreign);
         }
         return maps::limited(Reflection::Malformed);
     };

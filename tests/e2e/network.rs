@@ -8,6 +8,7 @@ mod hooks;
 mod hops;
 mod kernel_tables;
 mod kernels;
+mod offloads;
 mod outages;
 mod receive_outages;
 mod simulation;

@@ -218,6 +218,11 @@ fn malformed(frame: &TestFrame) -> WrongFrames {
     ]
 }
 
+/// The packet that GRO makes of two such datagrams.
+fn merged(frame: &TestFrame) -> Vec<u8> {
+    changed(frame, |frame| frame.payload.extend_from_within(..))
+}
+
 #[test]
 #[ignore = "needs root"]
 fn every_program_is_accepted() {

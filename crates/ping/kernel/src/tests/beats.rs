@@ -237,3 +237,28 @@ fn beats_from_another_address_than_the_required_one_are_left_to_the_daemon() {
         assert_eq!(monitor.row().received(), received);
     }
 }
+
+#[test]
+#[ignore = "needs root"]
+fn merged_messages_pass_unless_they_are_forged() {
+    let monitor = BeatReceiver::new();
+    let program = monitor.kernel.receive();
+    for (monitor_at, host) in ends() {
+        let beats_at = (monitor_at.ip(), BEAT_PORT).into();
+        let pair =
+            |to, message: Message, key| merged(&TestFrame::new(host, to, &message.encode(key)));
+        let (keys, wrong_key) = (keys(), Key::from_bytes([9; 16]));
+        let counts = || (monitor.kernel.counters().fates().fates, monitor.beats());
+        let before = counts();
+        let pong = Message::ping(0, 1, EPOCH, 1).pong(0, 0, 0, 0);
+        for key in &keys {
+            assert_eq!(flood(program, &pair(beats_at, beat(1), key)), XDP_PASS);
+            assert_eq!(flood(program, &pair(monitor_at, pong, key)), XDP_PASS);
+        }
+        assert_eq!(counts(), before);
+        let forged = pair(beats_at, beat(1), &wrong_key);
+        assert_limited(program, &forged, BeatFate::Malformed as usize, || {
+            monitor.beats()
+        });
+    }
+}

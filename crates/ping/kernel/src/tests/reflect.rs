@@ -262,3 +262,18 @@ fn everything_passes_without_settings() {
         assert_eq!(action, XDP_PASS);
     }
 }
+
+#[test]
+#[ignore = "needs root"]
+fn merged_pings_pass_unless_they_are_forged() {
+    let host = ReflectingHost::new(0);
+    let program = host.0.program.as_fd();
+    for frame in frames(&ping(), &keys()[0]) {
+        assert_eq!(flood(program, &merged(&frame)), XDP_PASS);
+    }
+    assert_eq!(host.0.counts(), [0; 4]);
+    for frame in frames(&ping(), &Key::from_bytes([9; 16])) {
+        let malformed = Reflection::Malformed as usize;
+        assert_limited(program, &merged(&frame), malformed, || host.0.counts());
+    }
+}
