@@ -3,6 +3,7 @@
 use std::{fs, thread, time::Duration};
 
 use heartprobe_tests::{
+    bpf::xdp_mode,
     cgroup::Cgroup,
     config::{after, fleet},
     daemon::{Daemon, State, heartprobe, heartprobe_as_nobody},
@@ -256,4 +257,27 @@ fn dead_prober_stops_the_daemon() {
     assert_eq!(daemon.exit(after(2)).code(), Some(1), "{}", daemon.log());
     let why = "the prober failed: CPU 1 is no longer allowed";
     daemon.logged_once(why);
+}
+
+#[test]
+fn native_xdp_that_receives_nothing_gives_way_to_tc_for_good() {
+    require_root!();
+    let net = Net::new();
+    // Replies come in fragments, which XDP passes on as it does frames without linear bytes.
+    net.fleet
+        .ip(&format!("route add 198.18.0.1 dev {WIRE} mtu lock 68"));
+    let hosts: Vec<_> = (1..=8).map(|host| format!("198.19.0.{host}")).collect();
+    let _hosts: Vec<_> = hosts
+        .iter()
+        .map(|host| Host::start(&net.fleet, host))
+        .collect();
+    let with_hosts = |config: String| config.replace(HOST, &hosts.join("\", \""));
+    let daemon = Daemon::run(&net.monitor, &with_hosts(with_crowd(200_000)));
+    daemon.until_logged_times("timed by eBPF (native XDP)", 1, UNDER_LOAD);
+    daemon.reload(&with_hosts(without_crowd()));
+    daemon.until_logged_times("leaving native XDP for TC", 1, UNDER_LOAD);
+    daemon.until_state(HOST, State::Up);
+    daemon.reload(&with_hosts(with_crowd(200_000)));
+    until_engines(&daemon, ["af-xdp", "high-rate", "tc", "unavailable"]);
+    assert_eq!(xdp_mode(&net.monitor), None);
 }

@@ -5,9 +5,11 @@
 //! kernel gives the answer and the reason. The one exception is mlx5, whose answer depends on the
 //! CPU.
 //!
-//! Programs are never detached from an interface that exists. Detaching native XDP resets many
-//! NICs, which removes the routes, so detaching an interface without routes would repeat for ever.
+//! Programs stay on an interface that exists, unless native XDP receives nothing there. Detaching
+//! it resets many NICs, which removes the routes, so detaching an interface without routes would
+//! repeat for ever.
 
+mod blind_xdp;
 mod receive;
 mod transmit;
 
@@ -136,6 +138,10 @@ impl Interfaces {
         self.set_addresses(network);
         let links: Vec<_> = used.iter().filter_map(|&at| network.link(at)).collect();
         let floods = self.receivers.floods(self.kernel.as_ref(), &links);
+        if let Some(kernel) = &mut self.kernel {
+            self.receivers
+                .leave_blind_xdp(kernel, network, load, monitor);
+        }
         let mut engines = Vec::new();
         self.refusals.clear();
         for link in links {

@@ -336,6 +336,8 @@ impl SocketEngine {
             overflows: Vec::new(),
         };
         let sent = std::mem::take(&mut self.sent);
+        // Counted in runs, because the shared counter takes a lock.
+        let (mut interface, mut replies) = Default::default();
         for ready in self.watch.ready()? {
             let channel = &mut self.channels[ready.position];
             let probe = channel.probe;
@@ -351,6 +353,11 @@ impl SocketEngine {
                     &mut self.overdue,
                 );
                 self.counters.count(fate);
+                if datagram.interface != interface {
+                    self.counters.count_replies(interface, replies);
+                    (interface, replies) = (datagram.interface, 0);
+                }
+                replies += u64::from(matches!(fate, Fate::Ok | Fate::Late));
                 if fate == Fate::Forged
                     && let Some(times) = self
                         .log_limit
@@ -392,6 +399,7 @@ impl SocketEngine {
                 }
             }
         }
+        self.counters.count_replies(interface, replies);
         Ok(progress)
     }
 }

@@ -110,11 +110,17 @@ impl Kernel {
 
     /// Receives at TC ingress of an interface, and stamps pings there. Any receiver that is attached stays.
     pub fn attach_tc(&mut self, interface: &str) -> Result<Attached, AttachError> {
+        match self.attached(index_of(interface)?) {
+            Some(attached) => Ok(attached),
+            None => self.switch_to_tc(interface),
+        }
+    }
+
+    /// Works like [`Self::attach_tc`], but replaces a receiver at XDP, which may reset the NIC.
+    /// That receiver stays if TC fails.
+    pub fn switch_to_tc(&mut self, interface: &str) -> Result<Attached, AttachError> {
         let programs = self.programs.as_mut().ok_or(AttachError::Loading)?;
         let index = index_of(interface)?;
-        if let Some(known) = self.interfaces.iter().find(|known| known.index == index) {
-            return Ok(known.attached());
-        }
         let place = (interface, index);
         let program = programs.receive_tc().map_err(AttachError::Unloaded)?;
         let attachment = Attachment::tc(program, place, TcAttachType::Ingress, self.filter_handle)?;

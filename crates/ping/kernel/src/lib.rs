@@ -201,6 +201,12 @@ impl Kernel {
             + beats[BeatFate::Malformed as usize]
     }
 
+    /// Returns how many messages the programs have consumed, whatever their fate.
+    pub fn consumed(&self) -> u64 {
+        let Received { fates, beats, .. } = self.counters.fates();
+        fates.into_iter().chain(beats).sum()
+    }
+
     /// Returns the programs' counters, which any thread can read.
     pub fn counters(&self) -> Arc<Counters> {
         Arc::clone(&self.counters)

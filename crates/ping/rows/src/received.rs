@@ -1,13 +1,17 @@
 //! Counts received messages: for the daemon's sockets here, for the kernel in its own maps. Both are a [`Source`].
 
-use std::sync::{
-    OnceLock,
-    atomic::{AtomicU64, Ordering::Relaxed},
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Mutex, OnceLock, PoisonError,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
 };
 
 use heartprobe_fleet::MOST_GROUPS;
 use probe_common::{
     beat::{BeatFate, BeatFates},
+    index::InterfaceIndex,
     maps::{Fate, Fates, Histogram, RTT_BOUNDS_NS},
 };
 
@@ -64,6 +68,8 @@ pub struct ReceiveCounters {
     beats: [AtomicU64; BeatFate::ALL.len()],
     /// By number of the group, in chunks.
     rtt: Box<[OnceLock<Box<[GroupTally; CHUNK]>>]>,
+    /// Valid replies by the interface of their arrival, since they were last taken.
+    replies: Mutex<BTreeMap<InterfaceIndex, u64>>,
 }
 
 #[derive(Debug, Default)]
@@ -79,6 +85,7 @@ impl Default for ReceiveCounters {
             fates: Default::default(),
             beats: Default::default(),
             rtt: (0..MOST_GROUPS / CHUNK).map(|_| OnceLock::new()).collect(),
+            replies: Mutex::default(),
         }
     }
 }
@@ -87,6 +94,19 @@ impl ReceiveCounters {
     /// Counts a pong that was not accepted.
     pub fn count(&self, fate: Fate) {
         self.fates[fate as usize].fetch_add(1, Relaxed);
+    }
+
+    /// Counts valid replies that have reached a socket by this interface.
+    pub fn count_replies(&self, interface: InterfaceIndex, count: u64) {
+        if count > 0 {
+            let mut replies = self.replies.lock().unwrap_or_else(PoisonError::into_inner);
+            *replies.entry(interface).or_default() += count;
+        }
+    }
+
+    /// Returns what [`Self::count_replies`] has counted since the last call.
+    pub fn take_replies(&self) -> BTreeMap<InterfaceIndex, u64> {
+        std::mem::take(&mut self.replies.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// Counts a beat.

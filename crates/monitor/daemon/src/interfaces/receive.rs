@@ -1,25 +1,39 @@
 //! Attaches the receive program to interfaces, at the hook that disturbs least.
 
 use std::{
-    collections::HashMap,
+    collections::{HashMap, HashSet},
     time::{Duration, Instant},
 };
 
 use heartprobe_config::{Config, EngineChoice, HookChoice};
 use heartprobe_kernel::{AttachError, Hook, Kernel, Mode, XdpMode};
 use heartprobe_metrics::{EngineReason, Receive};
-use heartprobe_net::network::{Link, received_frames};
+use heartprobe_net::network::{Link, Network, received_frames};
 use heartprobe_pipeline::Monitor;
 use probe_common::index::InterfaceIndex;
 
-use super::{Chosen, transmit::Senders};
-use crate::choice::{self, Demand, FLOOD_FROM};
+use super::{
+    Chosen,
+    blind_xdp::{XdpSample, XdpWatch},
+    transmit::Senders,
+};
+use crate::{
+    choice::{self, Demand, FLOOD_FROM},
+    load::FleetLoad,
+};
 
 /// A flood is measured over at least this long, s.
 const FLOOD_WINDOW: f64 = 1.0;
 
 /// How long an interface with AF_XDP sockets waits after a failed attempt to attach XDP, because each attempt closes them.
 const RETRY_PAUSE: Duration = Duration::from_mins(5);
+
+/// The counters that show blind XDP are compared at most this often.
+const XDP_WINDOW: Duration = Duration::from_secs(1);
+
+/// Why an interface has returned from native XDP to TC.
+const BLIND: &str =
+    "it received nothing while replies reached the sockets, as on mlx5 with jumbo frames";
 
 /// The receive side of all interfaces.
 pub(super) struct Receivers {
@@ -34,6 +48,12 @@ pub(super) struct Receivers {
     /// Why XDP could not be attached for another reason, such as another program, and when.
     failures: HashMap<InterfaceIndex, (Instant, String)>,
     last_sample: Option<FloodSample>,
+    /// The interfaces with native XDP that `xdp: auto` may return to TC.
+    watches: HashMap<InterfaceIndex, XdpWatch>,
+    /// When they were last checked, and how many messages the programs had consumed by then.
+    watched: (Instant, u64),
+    /// The interfaces on which native XDP was blind. They never get it again.
+    blind: HashSet<InterfaceIndex>,
 }
 
 /// The counters that show a flood.
@@ -55,6 +75,9 @@ impl Receivers {
             refusals: HashMap::new(),
             failures: HashMap::new(),
             last_sample: None,
+            watches: HashMap::new(),
+            watched: (Instant::now(), 0),
+            blind: HashSet::new(),
         }
     }
 
@@ -91,6 +114,59 @@ impl Receivers {
         }
         self.last_sample = Some(now);
         flooded
+    }
+
+    /// Switches to TC wherever `xdp: auto` has chosen native XDP that receives nothing.
+    pub(super) fn leave_blind_xdp(
+        &mut self,
+        kernel: &mut Kernel,
+        network: &Network,
+        load: &FleetLoad,
+        monitor: &Monitor,
+    ) {
+        let elapsed = self.watched.0.elapsed();
+        // The kernel engine needs XDP.
+        let may_choose = self.hook == Some(HookChoice::Auto) && self.engine != EngineChoice::Kernel;
+        if !may_choose || elapsed < XDP_WINDOW {
+            return;
+        }
+        let consumed = kernel.consumed();
+        let (_, before) = std::mem::replace(&mut self.watched, (Instant::now(), consumed));
+        let replies = monitor.counters.take_replies();
+        let hooks: Vec<_> = (network.links.iter())
+            .filter_map(|link| Some((link, kernel.attached(link.index)?.receive)))
+            .collect();
+        let mut watches = std::mem::take(&mut self.watches);
+        for &(link, hook) in &hooks {
+            if hook != Hook::Xdp(Mode::Native) || self.blind.contains(&link.index) {
+                continue;
+            }
+            let by_link = (replies.iter())
+                .filter(|&(&arrival, _)| network.served(&[arrival]) == [link.index]);
+            let rate = load.rates.get(&link.index).copied().unwrap_or_default();
+            let sample = XdpSample {
+                mtu: link.mtu,
+                consumed: consumed.saturating_sub(before),
+                is_only_receiver: hooks.len() == 1,
+                socket_replies: by_link.map(|(_, count)| count).sum(),
+                pings: (rate * elapsed.as_secs_f64()) as u64,
+            };
+            let mut watch = watches.remove(&link.index).unwrap_or_default();
+            if !watch.is_blind_after(sample) {
+                self.watches.insert(link.index, watch);
+                continue;
+            }
+            self.blind.insert(link.index);
+            let name = &link.name;
+            match kernel.switch_to_tc(name) {
+                Ok(_) => tracing::warn!(interface = %name,
+                    "{name}: leaving native XDP for TC until the monitor restarts: {BLIND}. Set xdp: tc to avoid resets of the NIC"
+                ),
+                Err(error) => tracing::warn!(interface = %name,
+                    "{name}: cannot leave native XDP for TC, although {BLIND}: {error}"
+                ),
+            }
+        }
     }
 
     /// Attaches the programs to an interface, if they are not there, and returns how it receives.
@@ -154,6 +230,9 @@ impl Receivers {
         senders: &mut Senders,
         monitor: &Monitor,
     ) -> Result<(), String> {
+        if self.blind.contains(&link.index) {
+            return Err(BLIND.to_owned());
+        }
         if let Some((mtu, refusal)) = self.refusals.get(&link.index)
             && *mtu == link.mtu
         {
