@@ -25,7 +25,7 @@ use heartprobe_verdicts::{
 use probe_common::simulation::{HostRole, Phase, Simulation};
 
 use self::services::{SESSION, ServiceTruth};
-use super::{backlog::Slowness, scrape::Scrape};
+use super::{backlog::Slowness, scrape::Scrape, services::ServicePlan};
 
 /// How much a verdict may differ from the policy's times, ns, because pings take time on a busy machine.
 pub const GRACE: u64 = 500_000_000;
@@ -225,6 +225,15 @@ impl Judge {
         now + self.rules.warm_up()
     }
 
+    /// Returns whether zombies are missing, and not yet overdue, in a scrape that began at `now`.
+    pub fn awaits_zombies(&self, plan: ServicePlan, now: u64) -> bool {
+        let silent_since = self.services.heard_since.max(self.settled.unwrap_or(now));
+        // A last heartbeat can leave just after `settled`, so one more `GRACE` is needed.
+        plan.per_host > 0
+            && self.zombies.len() < plan.zombies as usize
+            && now < silent_since + self.rules.zombie_bound() + 2 * GRACE
+    }
+
     /// Returns whether nothing can be said yet of a host with this verdict, because the monitor was started again. One that is well
     /// may be pending until its first answer. The others may have changed while no monitor ran.
     fn is_starting(&self, role: HostRole, held: State, at: u64) -> bool {
@@ -257,6 +266,15 @@ impl Judge {
                 && self.services.are_well(number, service_states, from)
             {
                 continue;
+            }
+            if let Some(held) = self.services.delayed_state(number, service_states, from) {
+                self.late.entry(number).or_insert(WrongVerdict {
+                    role,
+                    answered: fleet.phase(role, number, until).answers,
+                    held,
+                    is_on_service: true,
+                    at: until,
+                });
             }
             if self.is_starting(role, held, from) {
                 continue;

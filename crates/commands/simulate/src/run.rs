@@ -246,6 +246,7 @@ impl<'a> RunningSimulation<'a> {
             let is_due =
                 |after: &mut u64| judge.settled.is_some_and(|settled| at >= settled + *after);
             if restart.take_if(is_due).is_some() {
+                judge.services.killed_at = Some(clock::monotonic().0);
                 self.monitors[0].restart()?;
                 if !self.is_ready(stop).await? {
                     break;
@@ -258,7 +259,10 @@ impl<'a> RunningSimulation<'a> {
                 starts_until = Some(judge.restart(now.usage.at));
             }
             let is_over = |settled| at >= settled + self.plan.time;
-            if judge.settled.is_some_and(is_over) && starts_until.is_none() {
+            if judge.settled.is_some_and(is_over)
+                && starts_until.is_none()
+                && !judge.awaits_zombies(self.plan.services, now.scrape.between[0])
+            {
                 break;
             }
         }

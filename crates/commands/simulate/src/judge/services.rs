@@ -14,6 +14,9 @@ const OVERDUE: u64 = 2 * nanos(BEAT_INTERVAL);
 /// The silence after which a service is dead by default, ns.
 pub const SESSION: u64 = nanos(USUAL_TIMEOUT);
 
+/// How long a restart may take until silence counts again, ns. A slower start makes verdicts late.
+const START_ALLOWANCE: u64 = 8_000_000_000;
+
 /// The truth about all services. The default is a fleet without any.
 #[derive(Debug, Default)]
 pub struct ServiceTruth {
@@ -23,6 +26,8 @@ pub struct ServiceTruth {
     pub log: Arc<BeatLog>,
     /// Earlier heartbeats may have been missed or heard only as repeats: a monitor was starting.
     pub heard_since: u64,
+    /// When a monitor was killed to be started again.
+    pub killed_at: Option<u64>,
 }
 
 impl ServiceTruth {
@@ -34,12 +39,27 @@ impl ServiceTruth {
     pub fn are_well(&self, host: u32, states: &[State], now: u64) -> bool {
         self.of(host)
             .all(|service| states[service] == State::Up && self.noticed(service, now) < OVERDUE)
+            && self.delayed_state(host, states, now).is_none()
     }
 
     /// Returns a reported state of a host's service that was true at no moment between two times.
     pub fn false_state(&self, host: u32, states: &[State], between: [u64; 2]) -> Option<State> {
         self.of(host)
             .find(|&service| !self.is_true(service, states[service], between))
+            .map(|service| states[service])
+    }
+
+    /// Returns the state of a host's service that would be dead at `now` after a prompt restart.
+    pub fn delayed_state(&self, host: u32, states: &[State], now: u64) -> Option<State> {
+        let counts_from = self.killed_at? + START_ALLOWANCE;
+        let is_delayed = |&service: &usize| {
+            let latest = self.log.latest(service);
+            states[service] != State::Dead
+                && latest < self.heard_since
+                && now >= latest.max(counts_from) + SESSION + GRACE
+        };
+        self.of(host)
+            .find(is_delayed)
             .map(|service| states[service])
     }
 

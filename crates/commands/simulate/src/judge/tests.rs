@@ -275,6 +275,11 @@ fn late_hosts_may_be_critical_if_the_simulator_missed_their_timeouts() {
 /// Checks a host that answers, and whose service sends its last heartbeat at second 20. `tell`
 /// returns the verdicts on the host and on the service at each second.
 fn watch_service(restart: Option<u64>, tell: impl Fn(u64) -> [State; 2]) -> Judge {
+    watch_service_with_start(restart.map(|second| [second; 2]), tell)
+}
+
+/// Works like [`watch_service`], but the restart lasts from one second to another.
+fn watch_service_with_start(start: Option<[u64; 2]>, tell: impl Fn(u64) -> [State; 2]) -> Judge {
     let fleet = Simulation {
         hosts: 1,
         faulty: [0; 5],
@@ -289,8 +294,14 @@ fn watch_service(restart: Option<u64>, tell: impl Fn(u64) -> [State; 2]) -> Judg
         if second <= 20 && second % 5 == 0 {
             judge.services.log.record(0, now);
         }
-        if restart == Some(second) {
-            judge.restart(now);
+        if let Some([killed, ready]) = start {
+            if (killed..ready).contains(&second) {
+                continue;
+            }
+            if second == ready {
+                judge.services.killed_at = Some(START + killed * SECOND);
+                judge.restart(now);
+            }
         }
         let [host, service] = tell(second);
         let scrape = Scrape {
@@ -373,4 +384,34 @@ fn restart_allows_one_more_session_and_no_false_zombie() {
         _ => zombie_in_time(second),
     });
     assert_eq!(errors(&judge), [1, 0, 0]);
+}
+
+#[test]
+fn verdict_that_a_slow_start_delays_is_late() {
+    for held in [State::Up, State::Unknown] {
+        let late_after_start_until = |ready: u64| {
+            let judge = watch_service_with_start(Some([28, ready]), |second| match second {
+                28.. if second < ready + 15 => [State::Up, held],
+                _ => zombie_in_time(second),
+            });
+            errors(&judge)
+        };
+        assert_eq!([33, 47].map(late_after_start_until), [[0, 0, 0], [0, 1, 0]]);
+    }
+}
+
+#[test]
+fn run_goes_on_until_a_missing_zombie_is_late() {
+    let plan = ServicePlan {
+        per_host: 1,
+        zombies: 1,
+    };
+    let mut judge = watch_service(None, |_| [State::Up; 2]);
+    // The last heartbeat has left at second 20.
+    let settled = START + 20 * SECOND;
+    judge.settled = Some(settled);
+    let mut looks = (0..).map(|tenth| settled + tenth * SECOND / 10);
+    let end = looks.find(|&now| !judge.awaits_zombies(plan, now)).unwrap();
+    assert!(judge.services.is_silent_for(0, SESSION, end));
+    assert!(!watch_service(None, zombie_in_time).awaits_zombies(plan, START));
 }
