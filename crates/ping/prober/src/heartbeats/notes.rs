@@ -33,7 +33,8 @@ impl Heartbeats {
             };
             self.find(&beat, source, at, rows, sessions)?
         };
-        self.get(service)?.admits(source).then_some(Report::Note {
+        let is_admitted = self.get(service)?.admits(source) || sessions.relays.contain(source);
+        is_admitted.then_some(Report::Note {
             service,
             message: *message,
             at,
