@@ -142,7 +142,14 @@ fn crash_loop_names_its_service_and_is_no_fault_of_the_network() {
         serde_json::json!([])
     );
 
-    for _ in 0..5 {
+    api.send(&api.withhold().with_failure());
+    let page = || daemon.json("incidents?kind=service").to_string();
+    let has_count = || page().contains("; api failed 5 times in ").then_some(());
+    assert!(poll(WITHIN, has_count).is_some(), "{}", page());
+    api.beat();
+    daemon.until_state(HOSTS[0], State::Up);
+
+    for _ in 0..6 {
         host.now(silent());
         daemon.until_state(HOSTS[0], State::Dead);
         host.now(answer());

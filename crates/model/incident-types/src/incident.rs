@@ -293,7 +293,7 @@ pub struct Incident {
     /// Whether some paths to its hosts were seen to lose everything.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_dead_paths: bool,
-    /// For flapping: the service that is the reason on most hosts.
+    /// For flapping, or the outage of one host: the service that keeps failing on most hosts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub crash_loop: Option<CrashLoop>,
     /// The most common reason why the checks of its services fail or last failed.

@@ -5,7 +5,7 @@ use std::{cmp::Reverse, time::Duration};
 
 use heartprobe_verdicts::check_failure::FailedCheck;
 
-use super::ledger::Ledger;
+use super::{figures::note_crash_loop, ledger::Ledger};
 use crate::{
     IncidentKind, Pattern,
     tracker::values::{Clock, OpenIncident, Step},
@@ -35,6 +35,10 @@ pub fn update(step: &Step<'_>, ledger: &mut Ledger) {
         };
         if may_have_checks && headline.pattern == Pattern::Outage && open.checks_due <= clock {
             open.checks_due = clock + INTERVAL;
+            if open.headline().is_single() {
+                let host: Vec<_> = open.affected().collect();
+                note_crash_loop(step, open, &host);
+            }
             read(step, open, clock);
         }
     }
@@ -44,7 +48,8 @@ fn read(step: &Step<'_>, open: &mut OpenIncident, clock: Clock) {
     let sample = open.affected().step_by(open.members.len() / SAMPLE + 1);
     let mut found: Vec<_> = (sample.filter_map(|host| step.view.failed_checks(host))).collect();
     let has_dead = !found.is_empty();
-    let looping = open.incident.crash_loop.as_ref();
+    let is_flapping = open.headline().kind == IncidentKind::Flapping;
+    let looping = open.incident.crash_loop.as_ref().filter(|_| is_flapping);
     let service = (looping.map(|crashes| &*crashes.service)).or(open.headline().service.as_deref());
     for checks in &mut found {
         checks.retain(|check| service.is_none_or(|service| *check.service == *service));

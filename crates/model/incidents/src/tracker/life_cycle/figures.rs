@@ -105,14 +105,26 @@ pub fn note_probes(step: &Step<'_>, open: &mut OpenIncident, members: &[TargetIn
     }
 }
 
-/// Notes the service that makes most members of an incident flap. It stays when they settle.
+/// Notes the service that makes most members of an incident flap. It stays when they settle. The
+/// outage of one host has it too, because it opens at the last of many crashes.
 pub fn note_crash_loop(step: &Step<'_>, open: &mut OpenIncident, members: &[TargetIndex]) {
-    if open.headline().kind != IncidentKind::Flapping {
+    let headline = open.headline();
+    let is_of_one_host = headline.kind.is_of_services() && headline.is_single();
+    if headline.kind != IncidentKind::Flapping && !is_of_one_host {
         return;
     }
     let hosts = sample(members, 1);
-    let loops = hosts.iter().filter_map(|&host| step.view.crash_loop(host));
+    let loops = hosts.iter().filter_map(|&host| {
+        let crashes = step.view.crash_loop(host)?;
+        // Another service may still count as flapping long after it was mended.
+        let is_dead = || {
+            let names = step.view.cause(host).map(|cause| cause.facts().names);
+            names.is_some_and(|names| names.iter().any(|name| **name == *crashes.service))
+        };
+        (!is_of_one_host || is_dead()).then_some(crashes)
+    });
     let mut loops: Vec<_> = loops.collect();
+    loops.retain(|crashes| (headline.service.as_ref()).is_none_or(|name| *name == crashes.service));
     loops.sort_by(|one, other| one.service.cmp(&other.service));
     let mut by_service = loops.chunk_by(|one, other| one.service == other.service);
     let most = by_service.find(|alike| 2 * alike.len() > hosts.len());
