@@ -21,6 +21,10 @@ const OUTPUT_PAUSE: Duration = Duration::from_secs(5);
 /// How long a line of output is kept if nothing else changes. It may have a timestamp.
 const LINE_LIFETIME: Duration = Duration::from_mins(1);
 
+/// How long another reason must last before it replaces the known one. A restart closes the port
+/// for a moment, which is not why the service fails.
+const SETTLE: Duration = Duration::from_secs(10);
+
 /// How often each phase of a restart is sent.
 const RESTART_COPIES: u8 = 3;
 
@@ -36,6 +40,8 @@ pub struct NoteSchedule {
 struct ScheduledFailure {
     failure: CheckFailure,
     since: Instant,
+    /// Since when the check has failed for other reasons.
+    differs_since: Option<Instant>,
     /// When its kind, number and program are sent next, and the pause that follows.
     due: Instant,
     pause: Duration,
@@ -79,6 +85,16 @@ impl NoteSchedule {
             self.failure = None;
             return;
         };
+        if let Some(known) = &mut self.failure {
+            let differs = known.failure.reason() != failure.reason();
+            known.differs_since = differs.then(|| known.differs_since.unwrap_or(now));
+            if known
+                .differs_since
+                .is_some_and(|since| now < since + SETTLE)
+            {
+                return;
+            }
+        }
         let is_known = self.failure.as_ref().is_some_and(|known| {
             let is_similar = known.failure.reason() == failure.reason()
                 && known.failure.output.is_empty() == failure.output.is_empty();
@@ -89,6 +105,7 @@ impl NoteSchedule {
             self.failure = Some(ScheduledFailure {
                 failure,
                 since: now,
+                differs_since: None,
                 due: now,
                 pause: FIRST_PAUSE,
                 output_due: now + FIRST_PAUSE,
@@ -167,7 +184,9 @@ mod tests {
         assert_eq!(times(lasting), [0, 1, 16, 31, 46, 61]);
         assert_eq!(times(|second| lasting(0).filter(|_| second < 5)), [0, 1]);
         let changing = |second| Some((if second < 40 { 503 } else { 500 }, String::new()));
-        assert_eq!(times(changing), [0, 1, 16, 31, 40, 41, 56]);
+        assert_eq!(times(changing), [0, 1, 16, 31, 46, 50, 51]);
+        let restarted = |second| Some((if second % 20 < 17 { 503 } else { 502 }, String::new()));
+        assert_eq!(times(restarted), times(lasting));
     }
 
     #[test]
