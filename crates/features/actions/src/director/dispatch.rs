@@ -197,6 +197,7 @@ impl Director {
             .err()
             .filter(|error| error.kind != FailureKind::Partial);
         runner.undelivered = failure.map(|error| error.without_quote().to_owned());
+        runner.last_host = subjects[0].target().target.clone();
         let fates = runner.finish(subjects, outcome, jitter, now);
         for (subject, fate) in subjects.iter().zip(fates) {
             self.metrics.count(&runner.rule.name, fate.name(), 1);

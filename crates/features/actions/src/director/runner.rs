@@ -76,6 +76,8 @@ pub struct RuleRunner {
     pub last_error: Option<String>,
     /// Why the last message reached nobody.
     pub undelivered: Option<String>,
+    /// The host of the last delivery.
+    pub last_host: Arc<str>,
     pub verdicts: VerdictWatch,
     notices: Notices,
     /// The fleet with which its orders agree, see [`OrderWriter::renew`].
@@ -119,6 +121,7 @@ impl RuleRunner {
             is_cut_off: false,
             last_error: None,
             undelivered: None,
+            last_host: Arc::default(),
             verdicts: VerdictWatch::new(&rule),
             notices: Notices::default(),
             renewed: Arc::default(),
@@ -248,12 +251,14 @@ impl RuleRunner {
     /// Says why a rule on verdicts cannot act at the moment. A pager that fails is a fault of the
     /// monitor instead.
     pub fn failure_note(&self) -> Option<String> {
-        let server = self.server_failure.load_full();
-        let is_retried = |_: &&String| self.leads && self.orders.waiting().next().is_some();
-        let order = self.undelivered.as_ref().filter(is_retried);
-        let error = server.as_deref().or(order)?;
-        (self.rule.trigger == Trigger::Verdicts)
-            .then(|| format!("action {} is failing: {error}", self.rule.name))
+        let name = &self.rule.name;
+        if let Some(error) = self.server_failure.load_full() {
+            return Some(format!("action {name} is failing: {error}"));
+        }
+        let is_retried = self.leads && self.orders.waiting().next().is_some();
+        let (host, error) = (&self.last_host, self.undelivered.as_ref()?);
+        (is_retried && self.rule.trigger == Trigger::Verdicts)
+            .then(|| format!("action {name} is failing for {host}: {error}"))
     }
 
     /// Decides at `now` which targets to act on. Returns how many orders were dropped because too many wait.

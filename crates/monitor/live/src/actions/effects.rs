@@ -226,7 +226,7 @@ impl ActionBoard {
             let entries = rule.of_target(target);
             effects.extend(entries.map(|entry| rule.describe(entry, &self.log)));
         }
-        let restarts = self.of_outage(target, |action| {
+        let restarts = self.of_outage(target, 0, |action| {
             let service = action.service.as_deref();
             let service = service.filter(|_| action.method == ActionMethod::AgentRestart);
             Some(down_since(service?)?..u64::MAX)

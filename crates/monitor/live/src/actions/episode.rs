@@ -2,7 +2,8 @@
 //!
 //! An outage's `since` is that of its latest verdict. An action can be older: the service has
 //! relapsed after a restart, the agent was faster than the monitor, or the host was drained for a
-//! deploy. So an action also counts if it was still in effect shortly before, and so on backwards.
+//! deploy. So an action also counts if it was still in effect shortly before, and so on backwards,
+//! unless it belongs to an earlier incident of the host.
 
 use std::{collections::HashMap, ops::Range, sync::Arc};
 
@@ -13,6 +14,7 @@ use super::{
     ActionBoard,
     record::{ActionMethod, ActionRecord, ActionStep},
 };
+use crate::incidents::Incidents;
 
 /// A failure within this time after an action is a relapse, ms.
 const RELAPSE: u64 = 5 * 60_000;
@@ -47,10 +49,12 @@ fn by_action(records: Records) -> Vec<Records> {
 
 impl ActionBoard {
     /// Returns the records of a host's actions that belong to an outage. `period` gives the time of
-    /// the outage, or `None` for an action that has nothing to do with it.
+    /// the outage, or `None` for an action that has nothing to do with it. An action that was over
+    /// by `earlier_end` belongs to an earlier incident.
     pub(super) fn of_outage(
         &self,
         host: &TargetId,
+        earlier_end: u64,
         period: impl Fn(&ActionRecord) -> Option<Range<u64>>,
     ) -> Records {
         let mut found = Vec::new();
@@ -62,7 +66,8 @@ impl ActionBoard {
             let mut first = action.len();
             for run in runs(&action).rev() {
                 let last = run[run.len() - 1].time;
-                if !std::mem::take(&mut is_in_effect) && last.saturating_add(RELAPSE) < start {
+                let is_earlier = last <= earlier_end || last.saturating_add(RELAPSE) < start;
+                if !std::mem::take(&mut is_in_effect) && is_earlier {
                     break;
                 }
                 start = start.min(run[0].time);
@@ -75,7 +80,7 @@ impl ActionBoard {
     }
 
     /// Returns the records of the actions on an incident's hosts, oldest first.
-    pub(super) fn of_members(&self, incident: &Incident) -> Records {
+    pub(super) fn of_members(&self, incident: &Incident, others: &Incidents) -> Records {
         let headline = &incident.headline;
         let end = (headline.ended).map_or(u64::MAX, |end| end.saturating_add(CLOCK_ERROR));
         let period = |action: &ActionRecord| {
@@ -87,7 +92,10 @@ impl ActionBoard {
         hosts.extend(incident.members.iter().cloned());
         hosts.sort_unstable();
         hosts.dedup();
-        let records = hosts.iter().flat_map(|host| self.of_outage(host, period));
+        let ends = earlier_ends(others, headline.since);
+        let records = hosts
+            .iter()
+            .flat_map(|host| self.of_outage(host, ends.get(host).copied().unwrap_or(0), period));
         let mut records: Records = records.collect();
         records.sort_by_key(|record| record.time);
         records
@@ -113,6 +121,23 @@ impl ActionBoard {
         let affected = affected.filter_map(|key| hosts.get(key));
         affected.map(|&host| host.clone()).collect()
     }
+}
+
+/// Returns when the last outage of each host was closed, if that was shortly before `since`.
+fn earlier_ends(incidents: &Incidents, since: u64) -> HashMap<&TargetId, u64> {
+    let mut ends = HashMap::new();
+    for incident in incidents.ended() {
+        let end = incident.headline.ended.unwrap_or_default();
+        if end.saturating_add(RELAPSE) < since {
+            break;
+        }
+        if end <= since && incident.headline.kind.is_outage() {
+            for host in &incident.members {
+                ends.entry(host).or_insert(end);
+            }
+        }
+    }
+    ends
 }
 
 /// Returns whether an incident is about more than one host.

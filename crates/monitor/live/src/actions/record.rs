@@ -91,7 +91,7 @@ impl ActionRecord {
             (Webhook, Started) => format!("rule {rule} calls its webhook"),
             (Webhook, Repeated) => format!("rule {rule} calls its webhook again"),
             (_, Failed) => format!("rule {rule} failed"),
-            (_, Ended) => format!("rule {rule} no longer applies"),
+            (_, Ended) => format!("rule {rule} ends its action"),
             _ => format!("rule {rule} acts"),
         };
         match &self.error {

@@ -14,7 +14,7 @@ use super::{
     },
     *,
 };
-use crate::{events::Subject, testing::incident};
+use crate::{events::Subject, incidents::Incidents, testing::incident};
 
 /// The start of [`incident`], 04:26:40.
 const SINCE: u64 = 1_798_000_000_000;
@@ -65,7 +65,7 @@ fn time_of_day(time: &str) -> String {
 }
 
 fn tried(board: &ActionBoard, incident: &Incident) -> String {
-    let summary = board.tried(incident, attempts::MAX_EXACT);
+    let summary = board.tried(incident, &Incidents::default(), attempts::MAX_EXACT);
     summary.map_or_else(String::new, |summary| summary.tried.sentence(time_of_day))
 }
 
@@ -154,9 +154,23 @@ fn incident_has_only_the_actions_of_its_time_and_its_service() {
     let board = board(&[(1, AgentRestart, Started), (100, Command, Started)]);
     let mut incident = outage_of(&["a"]);
     incident.headline.ended = Some(SINCE + 50_000);
-    assert_eq!(board.timeline(&incident).len(), 1);
+    assert_eq!(board.timeline(&incident, &Incidents::default()).len(), 1);
     incident.headline.service = Some("logs".into());
-    assert_eq!(board.timeline(&incident), []);
+    assert_eq!(board.timeline(&incident, &Incidents::default()), []);
+}
+
+#[test]
+fn restarts_of_an_incident_that_has_closed_are_not_counted_again() {
+    let live = crate::testing::sample().live;
+    for (second, step) in [(-90, Started), (-80, Repeated), (-70, Ended), (60, Started)] {
+        live.actions.log.add(record("a", second, Command, step));
+    }
+    let text = || live.incident_report(&outage_of(&["a"])).tried.unwrap().text;
+    assert_eq!(text(), "rule restart ran 3 times");
+    let mut earlier = outage_of(&["a"]);
+    earlier.headline.ended = Some(SINCE - 50_000);
+    live.incidents.publish(Vec::new(), vec![earlier.into()]);
+    assert_eq!(text(), "rule restart ran once");
 }
 
 fn drains(board: &ActionBoard, names: &[&str]) {
@@ -244,7 +258,7 @@ fn hosts_of_a_large_incident_are_counted_and_share_rows() {
         tried(&board, &incident),
         "5 hosts drained; rule restart ran 3 times on 1 host, last at 04:27:42"
     );
-    let rows = board.timeline(&incident).into_iter();
+    let rows = board.timeline(&incident, &Incidents::default()).into_iter();
     assert_eq!(
         rows.map(|row| row.text).collect::<Vec<_>>(),
         [

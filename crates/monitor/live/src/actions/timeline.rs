@@ -11,7 +11,7 @@ use super::{
     episode::has_several_hosts,
     record::{ActionMethod, ActionRecord, ActionStep},
 };
-use crate::incidents::report::rfc3339;
+use crate::incidents::{Incidents, report::rfc3339};
 
 /// The same step on several hosts within this time makes one row, ms.
 const JOINED_WITHIN: u64 = 10_000;
@@ -81,21 +81,23 @@ impl TimelineRow<'_> {
 
 impl ActionBoard {
     /// Returns the actions in the timeline of an incident, oldest first.
-    pub fn timeline(&self, incident: &Incident) -> Vec<IncidentAction> {
+    pub fn timeline(&self, incident: &Incident, others: &Incidents) -> Vec<IncidentAction> {
         let headline = &incident.headline;
         let mut records = self.log.of_target(&TargetId {
             group: "".into(),
             target: headline.id.as_str().into(),
         });
         if headline.is_of_hosts() || headline.short_group().is_some() {
-            records.extend(self.of_members(incident));
+            records.extend(self.of_members(incident, others));
             records.sort_by_key(|record| record.time);
         }
+        // The hosts of a small incident each keep their own times.
+        let is_large = incident.peak as usize > NAMED || headline.short_group().is_some();
         let mut rows = Vec::<TimelineRow<'_>>::new();
         for record in records.iter().map(Arc::as_ref) {
             let recent = rows.iter_mut().rev().take(MAX_ROWS);
             let mut recent = recent.take_while(|row| record.time - row.first.time < JOINED_WITHIN);
-            match recent.find(|row| row.may_join(record)) {
+            match recent.find(|row| is_large && row.may_join(record)) {
                 Some(row) => row.hosts.push(&record.target),
                 None => rows.push(TimelineRow {
                     first: record,

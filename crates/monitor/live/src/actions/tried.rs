@@ -11,7 +11,10 @@ use super::{
     episode::has_several_hosts,
 };
 use crate::{
-    incidents::report::{IncidentReport, rfc3339},
+    incidents::{
+        Incidents,
+        report::{IncidentReport, rfc3339},
+    },
     snapshot::Live,
 };
 
@@ -46,12 +49,17 @@ pub(super) struct TriedSummary {
 impl ActionBoard {
     /// Sums up the actions on the hosts of an outage. An incident of another kind can be open for
     /// weeks, and what happens to its hosts meanwhile is no attempt to mend it.
-    pub(super) fn tried(&self, incident: &Incident, max_exact: u32) -> Option<TriedSummary> {
+    pub(super) fn tried(
+        &self,
+        incident: &Incident,
+        others: &Incidents,
+        max_exact: u32,
+    ) -> Option<TriedSummary> {
         let kind = incident.headline.kind;
         if !kind.is_outage() && kind != IncidentKind::Flapping {
             return None;
         }
-        let records = self.of_members(incident);
+        let records = self.of_members(incident, others);
         let all = Attempts::of(records.iter().map(Arc::as_ref));
         let known = incident.members.len().max(incident.keys.len());
         let host_count = if !has_several_hosts(incident) {
@@ -76,9 +84,13 @@ impl ActionBoard {
 }
 
 impl Live {
+    fn tried(&self, incident: &Incident, max_exact: u32) -> Option<TriedSummary> {
+        (self.actions).tried(incident, &self.incidents.current(), max_exact)
+    }
+
     /// Describes an incident, with what has been tried for its hosts.
     pub fn incident_report(&self, incident: &Incident) -> IncidentReport {
-        let summary = self.actions.tried(incident, MAX_EXACT);
+        let summary = self.tried(incident, MAX_EXACT);
         IncidentReport {
             tried: summary.map(|summary| summary.tried),
             ..incident.into()
@@ -87,7 +99,7 @@ impl Live {
 
     /// Adds what has been tried to a report, and also to its summary, which is all that a page shows.
     pub fn add_tried_to_page(&self, report: &mut IncidentReport, incident: &Incident) {
-        if let Some(TriedSummary { tried, last, .. }) = self.actions.tried(incident, MAX_EXACT)
+        if let Some(TriedSummary { tried, last, .. }) = self.tried(incident, MAX_EXACT)
             && let Some(time) = self.written_time(incident, last)
         {
             let sentence = tried.sentence(|_| time.text.clone());
@@ -99,7 +111,7 @@ impl Live {
 
     /// Returns the summary of an incident for Prometheus, followed by what has been tried.
     pub(crate) fn alert_text(&self, incident: &Incident) -> String {
-        let Some(summary) = self.actions.tried(incident, MAX_EXACT_IN_SERIES) else {
+        let Some(summary) = self.tried(incident, MAX_EXACT_IN_SERIES) else {
             return incident.summary.clone();
         };
         let time = self.written_time(incident, summary.last);

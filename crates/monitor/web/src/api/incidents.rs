@@ -362,7 +362,7 @@ async fn get_incident(
     Ok(answer(&IncidentDetail {
         first_step: is_lasting.then(|| first_step::choose(&incident, dead_parent, shown)),
         report: live.incident_report(&incident),
-        actions: live.actions.timeline(&incident),
+        actions: live.actions.timeline(&incident, &live.incidents.current()),
         members,
         timeline: timeline.collect(),
         selector,
