@@ -10,6 +10,7 @@ use heartprobe_values::{
     duration::rounded,
     table::{Alignment, write_table},
 };
+use heartprobe_verdicts::cause::legacy::reword;
 use heartprobe_web::api::csv::csv;
 
 use super::{
@@ -235,7 +236,9 @@ fn row(name: &str, target: Option<&str>, of: &AvailabilityReport) -> [String; 12
         total(of.maintenance_seconds),
         percent(of.observed),
         budget.unwrap_or_default(),
-        target.and(of.cause.clone()).unwrap_or_default(),
+        target
+            .and(of.cause.as_deref().map(reword))
+            .unwrap_or_default(),
     ]
 }
 

@@ -144,7 +144,11 @@ fn finished_periods_keep_their_figures_or_say_what_is_missing() {
         text.contains("31 days") && !text.contains("host-hours"),
         "{text}"
     );
-    assert_eq!(text.matches("3 missed in a row").count(), 1, "{text}");
+    assert_eq!(
+        text.matches("no reply to 3 probes in a row").count(),
+        1,
+        "{text}"
+    );
 
     let browser = Browser::start(&net.monitor);
     browser.open(&format!("http://{}/report?{}", Daemon::web(), days(30, 61)));
