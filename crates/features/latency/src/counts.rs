@@ -17,8 +17,9 @@ pub(crate) const COUNTS_FOLDER: &str = "pings";
 const SENT_BITS: u32 = 34;
 const LOST_BITS: u32 = 29;
 
-/// Counts that cover less of a summary's time than this would contradict its loss.
-const MIN_COVERAGE: f64 = 0.99;
+/// The rounding error of an observed time, s: more than one unit of a 12-hour step, and less than
+/// a missing minute.
+const ROUNDING: f64 = 45.0;
 
 /// One step of one group or zone.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -34,9 +35,10 @@ pub struct PingCounts {
 }
 
 impl PingCounts {
-    /// Returns whether the pings were counted for as long as `summary` was observed.
-    pub(crate) fn covers(&self, summary: &Summary) -> bool {
-        self.observed > 0.0 && self.observed >= MIN_COVERAGE * summary.observed
+    /// Returns whether the pings were counted for as long as `summary` was observed. An `observed`
+    /// of 1 stands for `seconds`.
+    pub(crate) fn covers(&self, summary: &Summary, seconds: u64) -> bool {
+        self.observed > 0.0 && (summary.observed - self.observed) * seconds as f64 <= ROUNDING
     }
 }
 
@@ -142,7 +144,7 @@ mod tests {
         assert_eq!(stored(largest), Some(largest));
         let sent = largest.sent + 1;
         let too_large = stored(PingCounts { sent, ..largest });
-        assert!(!too_large.unwrap_or_default().covers(&SUMMARY));
+        assert!(!too_large.unwrap_or_default().covers(&SUMMARY, 60));
         assert_eq!(PingCounts::decode(&largest.encode(KEY, 60), KEY, 120), None);
     }
 
@@ -197,5 +199,25 @@ mod tests {
         smaller.append(START + 60, &[]).unwrap();
         let minutes = folder.path().join(COUNTS_FOLDER).join(TIERS[0].name);
         assert_eq!(fs::read_dir(minutes).unwrap().count(), 0);
+    }
+
+    #[test]
+    fn one_uncounted_minute_leaves_a_long_step_without_counts() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut store = Store::new(folder.path().into(), u64::MAX);
+        for minute in 0..180 {
+            let counts = Vec::from_iter((minute != 5).then_some((KEY, MINUTE)));
+            store
+                .append_with_counts(START + 60 * minute, &[(KEY, SUMMARY)], &counts)
+                .unwrap();
+        }
+        for tier in &TIERS[1..] {
+            assert_eq!(
+                counts_of_steps(folder.path(), *tier)[0],
+                None,
+                "{}",
+                tier.name
+            );
+        }
     }
 }

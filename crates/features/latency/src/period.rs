@@ -81,7 +81,7 @@ pub fn summarize(
     let counts = reader.sums::<PingCounts>(&folder.join(COUNTS_FOLDER), series, tier)?;
     let counts = counts.into_iter().zip(&summaries);
     let counts = counts
-        .map(|(counts, summary)| counts.covers(summary).then_some(counts))
+        .map(|(counts, summary)| counts.covers(summary, 1).then_some(counts))
         .collect();
     let recorded = series.iter().zip(&summaries);
     let recorded = recorded.filter(|(_, summary)| graphs > 0 && summary.observed > 0.0);

@@ -78,7 +78,7 @@ pub(crate) fn read_steps(
     )?;
     let step = |point: Point| {
         let counted = counts.get(&point.time);
-        let whole = counted.filter(|counts| counts.covers(&point.summary));
+        let whole = counted.filter(|counts| counts.covers(&point.summary, tier.step));
         LatencyStep {
             pings_sent: whole.map(|counts| counts.sent),
             pings_lost: whole.map(|counts| counts.lost),
