@@ -220,4 +220,23 @@ mod tests {
             );
         }
     }
+
+    #[test]
+    fn counts_are_written_first_and_their_failure_costs_no_summary() {
+        for (broken, intact) in [("", COUNTS_FOLDER), (COUNTS_FOLDER, "")] {
+            let folder = tempfile::tempdir().unwrap();
+            let mut store = Store::new(folder.path().into(), u64::MAX);
+            let mut append =
+                |time| store.append_with_counts(time, &[(KEY, SUMMARY)], &[(KEY, MINUTE)]);
+            append(START).unwrap();
+            let minutes = folder.path().join(broken).join(TIERS[0].name);
+            fs::remove_dir_all(&minutes).unwrap();
+            fs::write(minutes, "no folder").unwrap();
+            append(START + 60).unwrap_err();
+            // Both kinds of record have the same checksum.
+            let (intact, mut damaged) = (folder.path().join(intact), DamagedFiles::new());
+            let written = read(&intact, KEY, TIERS[0], 0..u64::MAX, &mut damaged).unwrap();
+            assert_eq!(written.len(), 2, "{}", intact.display());
+        }
+    }
 }

@@ -71,6 +71,9 @@ impl Store {
         if is_new_quarter || self.last.is_none() {
             self.prune(time)?;
         }
+        // Before the summaries, so that neither a reader nor a restart finds a step without its
+        // counts. A failure here must not cost the summaries.
+        let counted = self.append_counts(last, time, counts);
         for (finer, tier, ended) in ended_steps(last, time) {
             let merged = self.merge(finer, tier, ended)?;
             self.write(tier, ended, &merged)?;
@@ -81,6 +84,16 @@ impl Store {
         }
         self.write(TIERS[0], time, series)?;
         self.last = Some(time);
+        counted
+    }
+
+    /// Merges the counts of the steps that have ended since the `last` minute, and writes a minute.
+    fn append_counts(
+        &mut self,
+        last: Option<u64>,
+        time: u64,
+        counts: &[(u64, PingCounts)],
+    ) -> io::Result<()> {
         let folder = self.folder.join(COUNTS_FOLDER);
         for (finer, tier, ended) in ended_steps(last, time) {
             let parts = parts_of_step(&folder, finer, tier, ended, &mut self.damaged)?;
@@ -121,8 +134,8 @@ impl Store {
                 }
             }
         }
-        self.write(FINE_TIER, time, series)?;
-        write_step(&self.folder.join(COUNTS_FOLDER), FINE_TIER, time, counts)
+        let counted = write_step(&self.folder.join(COUNTS_FOLDER), FINE_TIER, time, counts);
+        self.write(FINE_TIER, time, series).and(counted)
     }
 
     /// Returns the damaged files that it has met since the last call.
