@@ -13,7 +13,7 @@ use crate::{
     api::steps::{LatencyStep, read_steps},
     board::{LatencyBoard, note_damage},
     counts::COUNTS_FOLDER,
-    rank::{Order, rank},
+    rank::{Order, rank, rank_by_network},
     read::scan,
     segment::{self, Record},
 };
@@ -44,7 +44,7 @@ pub struct PeriodSummaries {
     pub summaries: Vec<Summary>,
     /// The pings of each series; `None` unless they were counted for the whole time of its summary.
     pub counts: Vec<Option<PingCounts>>,
-    /// The graphs of the series with the most downtime and loss, the worst first.
+    /// The graphs of the series with the most unreachable time and loss, the worst first.
     pub graphs: Vec<PeriodGraph>,
     /// The series whose delay and loss now include HTTP or TLS targets.
     pub with_requests: HashSet<Series>,
@@ -80,12 +80,12 @@ pub fn summarize(
     let summaries = reader.summaries(series, tier)?;
     let counts = reader.sums::<PingCounts>(&folder.join(COUNTS_FOLDER), series, tier)?;
     let counts = counts.into_iter().zip(&summaries);
-    let counts = counts
+    let counts: Vec<_> = counts
         .map(|(counts, summary)| counts.covers(summary, 1).then_some(counts))
         .collect();
-    let recorded = series.iter().zip(&summaries);
+    let recorded = series.iter().zip(counts.iter().copied()).zip(&summaries);
     let recorded = recorded.filter(|(_, summary)| graphs > 0 && summary.observed > 0.0);
-    let recorded: Vec<_> = recorded.map(|(series, _)| series).collect();
+    let recorded: Vec<_> = recorded.map(|(counted, _)| counted).collect();
     let graphs = reader.graphs(&recorded, board.tier_for(times, now, GRAPH_STEPS), graphs)?;
     let notices = [
         note_damage(reader.damaged),
@@ -184,18 +184,19 @@ impl<'a> PeriodReader<'a> {
 
     fn graphs(
         &mut self,
-        series: &[&Series],
+        series: &[(&Series, Option<PingCounts>)],
         wanted: Tier,
         count: usize,
     ) -> io::Result<Vec<PeriodGraph>> {
         let tier = if self.is_coarse { HALF_DAYS } else { wanted };
         let (folder, times, damaged) = (self.folder, &self.times, &mut self.damaged);
-        let keys: Vec<_> = series.iter().copied().map(Series::key).collect();
-        let ranked = rank(folder, &keys, tier, times.clone(), Order::Worst, damaged)?;
+        let keys: Vec<_> = series.iter().map(|(series, _)| series.key()).collect();
+        let mut ranked = rank(folder, &keys, tier, times.clone(), Order::Worst, damaged)?;
+        rank_by_network(&mut ranked, |at| Some(series[at].1?.unreachable));
         let mut graphs = Vec::new();
         for (at, _) in ranked.into_iter().take(count) {
             graphs.push(PeriodGraph {
-                scope: series[at].name().to_owned(),
+                scope: series[at].0.name().to_owned(),
                 step_seconds: tier.step,
                 steps: read_steps(folder, keys[at], tier, times, damaged)?,
             });
@@ -235,5 +236,39 @@ mod tests {
         assert_eq!([1_000, 2_000].map(is_coarse), [false, true]);
         std::fs::remove_file(&segment::list(folder.path(), HOURS).unwrap()[0].path).unwrap();
         assert!(is_coarse(1));
+    }
+
+    #[test]
+    fn failed_services_do_not_rank_a_graph() {
+        let folder = tempfile::tempdir().unwrap();
+        // The name, the loss, the downtime, and the unreachable time if the pings were counted.
+        let groups = [
+            ("zombies", 0.0, 0.9, Some(0.0)),
+            ("lossy", 0.1, 0.0, Some(0.0)),
+            ("uncounted", 0.0, 0.2, None),
+            ("cut", 0.0, 0.3, Some(0.3)),
+        ];
+        let series = groups.map(|(name, ..)| Series::group(name));
+        let (mut step, mut counted) = (Vec::new(), Vec::new());
+        for (series, (_, loss, down, unreachable)) in series.iter().zip(groups) {
+            let summary = Summary {
+                loss: Some(loss),
+                observed: 1.0,
+                down,
+                ..Summary::default()
+            };
+            step.push((series.key(), summary));
+            let counts = unreachable.map(|unreachable| PingCounts {
+                unreachable,
+                ..PingCounts::default()
+            });
+            counted.push((series, counts));
+        }
+        let store = Store::new(folder.path().into(), u64::MAX);
+        store.write(HOURS, 86_400, &step).unwrap();
+        let mut reader = PeriodReader::new(folder.path(), &(86_400..90_000), 4).unwrap();
+        let graphs = reader.graphs(&counted, HOURS, 3).unwrap();
+        let scopes: Vec<_> = graphs.iter().map(|graph| &graph.scope).collect();
+        assert_eq!(scopes, ["group=cut", "group=uncounted", "group=lossy"]);
     }
 }

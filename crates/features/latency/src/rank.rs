@@ -115,6 +115,18 @@ impl Totals {
     }
 }
 
+/// Ranks worst first again, with the fraction of the time in which hosts were `unreachable` in place
+/// of the downtime, which includes failed services. A series without that figure keeps its downtime.
+pub(crate) fn rank_by_network(
+    ranked: &mut [(usize, Totals)],
+    unreachable: impl Fn(usize) -> Option<f64>,
+) {
+    for (at, totals) in &mut *ranked {
+        totals.down = unreachable(*at).map_or(totals.down, |fraction| fraction * totals.observed);
+    }
+    sort_by_rank(ranked, |(_, totals)| -totals.weight(Order::Worst));
+}
+
 /// Returns the positions of `keys` in this order, each with its totals during `times`. It sums the steps that [`read`](crate::read)
 /// returns, and ends early if the client has left.
 ///
