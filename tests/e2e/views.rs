@@ -4,6 +4,7 @@ mod accessibility;
 mod api;
 mod archive;
 mod calibration;
+mod carrier;
 pub mod dashboards;
 mod events;
 mod front;

@@ -96,7 +96,19 @@ fn history_survives_a_kill_and_is_drawn() {
     );
     assert_eq!(report["incidents"].as_array().unwrap().len(), 1);
     assert_csv_and_refusals(&daemon);
+    assert_report_describes_its_scopes(&daemon);
     assert_graphs_are_drawn(&net);
+}
+
+fn assert_report_describes_its_scopes(daemon: &Daemon<'_>) {
+    let scope = |label: &str| {
+        json(daemon, &format!("report?label={label}"))["network"]["scopes"][0].clone()
+    };
+    let with_dead_host = scope("rack=r02");
+    assert!(
+        with_dead_host["unreachable"].as_f64() > Some(0.0),
+        "{with_dead_host}"
+    );
 }
 
 fn assert_csv_and_refusals(daemon: &Daemon<'_>) {

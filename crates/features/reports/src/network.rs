@@ -220,6 +220,7 @@ fn rows(
                 observed_seconds: summary.observed.round() as u64,
                 pings_sent: counts.map(|counts| counts.sent),
                 pings_lost: counts.map(|counts| counts.lost),
+                unreachable: counts.map(|counts| rounded(counts.unreachable)),
                 endpoints: None,
             }
         })

@@ -90,6 +90,10 @@ pub struct ScopeQuality {
     /// How many of them were lost.
     #[serde(default)]
     pub pings_lost: Option<u64>,
+    /// The fraction of the time in which pinged hosts were dead or cut off, and their pings were
+    /// not counted; `null` if `pings_sent` is.
+    #[serde(default)]
+    pub unreachable: Option<f64>,
     /// From where to where its pings go today; only if the report has no other zone or group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub endpoints: Option<PingEndpoints>,

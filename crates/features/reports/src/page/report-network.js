@@ -14,7 +14,7 @@ const SMALL_WIDTH = 380;
 /** @typedef {import('./smoke-plot.js').Step & { unreachable?: number }} Step */
 /** @typedef {{ sources: string[], destinations: string[], addresses: number }} Endpoints */
 /** @typedef {{ scope: string, requests: boolean, rtt_median_seconds: ?number, rtt_p95_seconds: ?number, loss: ?number, observed_seconds: number,
- *     pings_sent: ?number, pings_lost: ?number, endpoints?: Endpoints }} Quality */
+ *     pings_sent: ?number, pings_lost: ?number, unreachable: ?number, endpoints?: Endpoints }} Quality */
 /** @typedef {Quality & { since: string, until: string, step_seconds: number, steps: Step[] }} Graph */
 
 export const QUALITY_COLUMNS = ['Scope', 'Median', 'p95', 'Loss', 'Pings sent', 'Pings lost', 'Measured for'];
@@ -34,6 +34,25 @@ export function quality({ scope, requests, rtt_median_seconds: median, rtt_p95_s
 const lossPercent = (fraction) => (fraction === null ? '–' : `${(100 * fraction).toFixed(3)} %`);
 
 /**
+ * Pings to dead hosts are not counted, so the loss alone would hide a cut link.
+ * @param {Quality} site
+ * @param {string} probes
+ * @returns {(string | HTMLElement)[]}
+ */
+function headline({ loss, pings_sent: sent, pings_lost: lost, unreachable }, probes) {
+    /** @type {(fraction: ?number) => HTMLElement} */
+    const figure = (fraction) => element('b', {}, lossPercent(fraction));
+    if (sent === null || lost === null) {
+        return [figure(loss), ` of ${probes} to reachable hosts lost`];
+    }
+    const outage = [' unreachable for ', figure(unreachable), ' of the time'];
+    if (sent === 0) {
+        return ['Hosts', ...outage];
+    }
+    return [figure(lost / sent), ` of ${probes} lost: ${number(lost)} of ${number(sent)} sent`, ...(unreachable ? ['; hosts', ...outage] : [])];
+}
+
+/**
  * Returns the headline and the figures of a report about one site.
  * @param {Quality} site
  * @param {?string} monitor
@@ -42,13 +61,13 @@ const lossPercent = (fraction) => (fraction === null ? '–' : `${(100 * fractio
  */
 export function siteFigures(site, monitor, period) {
     const { pings_sent: sent, pings_lost: lost, endpoints } = site;
-    const [, median, p95, loss, , , measured] = quality(site);
+    const [, median, p95, , , , measured] = quality(site);
     const probes = site.requests ? 'probes' : 'pings';
     const sources = endpoints?.sources.join(', ');
     const many = endpoints && endpoints.addresses > 1 ? `${number(endpoints.addresses)} addresses in ` : '';
     const counted = sent !== null && lost !== null;
     return [
-        element('p', { className: 'verdict' }, element('b', {}, counted && sent > 0 ? lossPercent(lost / sent) : loss), ` of ${probes} lost`, counted ? `: ${number(lost)} of ${number(sent)} sent` : ''),
+        element('p', { className: 'verdict' }, ...headline(site, probes)),
         list([
             ['Period', period],
             ['Measured for', measured],

@@ -80,7 +80,9 @@ export async function load(view) {
  * @returns {?import('./report-network.js').Quality}
  */
 function siteOf({ network }, { label }) {
-    return label && network?.scopes.length === 1 && !network.scopes[0].scope.startsWith('group=') ? network.scopes[0] : null;
+    const site = label && network?.scopes.length === 1 ? network.scopes[0] : null;
+    const hasFigures = site && (site.loss !== null || site.unreachable > 0);
+    return hasFigures && !site.scope.startsWith('group=') ? site : null;
 }
 
 /**
