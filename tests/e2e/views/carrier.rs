@@ -36,6 +36,14 @@ const CASES: &[(&str, &str)] = &[
         "site.pings_sent = site.pings_lost = site.unreachable = null",
         "page.innerText.includes('0.000 % of pings to reachable hosts lost')",
     ),
+    (
+        "step.down = 0.5",
+        "!page.querySelector('.plot .down').getAttribute('d') && !page.innerText.includes('older steps')",
+    ),
+    (
+        "step.down = 0.5; delete step.unreachable",
+        "page.querySelector('.plot .down').getAttribute('d') && page.innerText.includes('older steps')",
+    ),
 ];
 
 #[test]

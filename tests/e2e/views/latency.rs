@@ -188,7 +188,7 @@ fn assert_report_suits_a_carrier(browser: &Browser<'_>) {
          return steps.map((step) => largeGraph({ scope: 'site=a', since, until, step_seconds: 60, steps: [step], loss: 0, pings_sent: null, pings_lost: null,
              observed_seconds: 60 }, [], 'UTC', 800).querySelector('.plot .down').getAttribute('d') !== '');",
     );
-    assert_eq!(bars, serde_json::json!([false, false, true, true]));
+    assert_eq!(bars, serde_json::json!([false, true, true, true]));
 }
 
 #[test]

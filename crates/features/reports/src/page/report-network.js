@@ -81,17 +81,25 @@ export function siteFigures(site, monitor, period) {
 
 /**
  * Replaces the downtime of each step, which includes failed services, by the time in which hosts
- * did not reply. Older steps lack that figure, so they show only a complete outage.
+ * did not reply. Older steps lack that figure, and keep their downtime.
  * @param {Graph} graph
  * @returns {Graph}
  */
 function withoutServices(graph) {
-    const steps = graph.steps.map((step) => ({ ...step, down: step.unreachable ?? (step.rtt_seconds ? 0 : step.down) }));
+    const steps = graph.steps.map((step) => ({ ...step, down: step.unreachable ?? step.down }));
     return { ...graph, steps };
 }
 
-/** @type {(timeZone: string) => string} */
-const zoneNote = (timeZone) => (timeZone === LOCAL_ZONE ? '' : `The graphs' times are in ${LOCAL_ZONE}.`);
+/**
+ * @param {Graph[]} graphs
+ * @param {string} timeZone
+ * @returns {string}
+ */
+function graphNotes(graphs, timeZone) {
+    const hasOlderOutage = graphs.some(({ steps }) => steps.some((step) => step.unreachable === undefined && step.down > 0));
+    const notes = [hasOlderOutage && 'In older steps, “unreachable” includes failed services.', timeZone !== LOCAL_ZONE && `The graphs' times are in ${LOCAL_ZONE}.`];
+    return notes.filter(Boolean).join(' ');
+}
 
 /**
  * Returns the section with the graph of a report's only site or group.
@@ -115,7 +123,7 @@ export function largeGraph(graph, incidents, timeZone, width) {
         { className: 'smoke wide' },
         element('div', { className: 'smoke-head' }, ...head),
         plot({ ...fitted(withoutServices(graph), [graph]), incidents }, width, zoom, { downName: 'unreachable', caption }),
-        element('p', { className: 'note' }, zoneNote(timeZone)),
+        element('p', { className: 'note' }, graphNotes([graph], timeZone)),
     );
 }
 
@@ -140,6 +148,6 @@ export function smallGraphs(worst, count, timeZone) {
         { className: 'smoke', hidden: worst.length === 0 },
         element('h2', {}, worst.length < count ? `Delay and loss over time: the worst ${worst.length} of ${number(count)}` : 'Delay and loss over time, worst first'),
         element('ol', { className: 'graphs' }, ...worst.map(card)),
-        element('p', { className: 'choices' }, ...legend, zoneNote(timeZone)),
+        element('p', { className: 'choices' }, ...legend, graphNotes(worst, timeZone)),
     );
 }
