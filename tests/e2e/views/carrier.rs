@@ -44,6 +44,10 @@ const CASES: &[(&str, &str)] = &[
         "step.down = 0.5; delete step.unreachable",
         "page.querySelector('.plot .down').getAttribute('d') && page.innerText.includes('older steps')",
     ),
+    (
+        "site.has_other_hosts = true",
+        "page.querySelector('h1').innerText === 'Availability' && !page.innerText.includes('of pings lost')",
+    ),
 ];
 
 #[test]

@@ -104,6 +104,8 @@ fn assert_report_describes_its_scopes(daemon: &Daemon<'_>) {
     let scope = |label: &str| {
         json(daemon, &format!("report?label={label}"))["network"]["scopes"][0].clone()
     };
+    assert_eq!(scope("rack=r01")["has_other_hosts"], false);
+    assert_eq!(scope("rack=r01&group=web")["has_other_hosts"], true);
     let with_dead_host = scope("rack=r02");
     assert!(
         with_dead_host["unreachable"].as_f64() > Some(0.0),

@@ -211,6 +211,7 @@ fn rows(
             let series = Series::zone(scope);
             ScopeQuality {
                 scope: series.name().to_owned(),
+                has_other_hosts: coverage.has_others,
                 zone: by.and_then(value_of),
                 group: value_of("group"),
                 requests: history.with_requests.contains(&series),

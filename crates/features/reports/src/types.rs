@@ -69,6 +69,9 @@ pub struct NetworkReport {
 pub struct ScopeQuality {
     /// Its name in the history, such as `site=fra` or `group=web`.
     pub scope: String,
+    /// Whether its figures also cover hosts outside of the selection.
+    #[serde(default)]
+    pub has_other_hosts: bool,
     /// Its value of the label `by`, if that row of `zones` has exactly the same hosts.
     pub zone: Option<String>,
     /// Its name, if that row of `groups` has exactly the same hosts.

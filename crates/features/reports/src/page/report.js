@@ -74,7 +74,8 @@ export async function load(view) {
 }
 
 /**
- * Returns the delay and loss of the one site or rack that a view selects, if it does.
+ * Returns the delay and loss of the one site or rack whose hosts a view selects, if it selects them all. The
+ * report of a service has no `network`.
  * @param {object} report
  * @param {Record<string, string>} view
  * @returns {?import('./report-network.js').Quality}
@@ -82,7 +83,7 @@ export async function load(view) {
 function siteOf({ network }, { label }) {
     const site = label && network?.scopes.length === 1 ? network.scopes[0] : null;
     const hasFigures = site && (site.loss !== null || site.unreachable > 0);
-    return hasFigures && !site.scope.startsWith('group=') ? site : null;
+    return hasFigures && !site.has_other_hosts && !site.scope.startsWith('group=') ? site : null;
 }
 
 /**
