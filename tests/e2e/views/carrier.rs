@@ -16,6 +16,10 @@ const HEALTHY: &str = "
         Object.assign(site, { rtt_median_seconds: null, rtt_p95_seconds: null, loss: null, pings_sent: 0 });
         Object.assign(step, { rtt_seconds: null, loss: null });
     };
+    const failRequests = () => {
+        network.incidents.push({ id: 'a', scope: 'group=api', summary: 'failing requests', times: [], since: report.since });
+        network.request_incidents.push('a');
+    };
     const page = document.querySelector('#page');";
 
 /// A change to [`HEALTHY`], and what is then true of the page.
@@ -47,6 +51,14 @@ const CASES: &[(&str, &str)] = &[
     (
         "site.has_other_hosts = true",
         "page.querySelector('h1').innerText === 'Availability' && !page.innerText.includes('of pings lost')",
+    ),
+    (
+        "failRequests()",
+        "/Availability of the hosts.*failing requests/s.test(page.innerText) && !page.querySelector('.plot a')",
+    ),
+    (
+        "failRequests(); site.has_other_hosts = true",
+        "/Incidents of loss and delay.*failing requests/s.test(page.innerText)",
     ),
 ];
 

@@ -90,14 +90,28 @@ pub(super) fn make(
         only.endpoints = scope.map(|scope| PingEndpoints::of_scope(live, scope));
     }
 
-    // Failed requests are a fault of their servers, unless the figures are those of requests, too.
-    let has_requests = series
-        .iter()
-        .any(|scope| history.with_requests.contains(scope));
+    let incidents = list_incidents(incidents, &fleet, query, scopes, time, &mut missing);
+    NetworkReport {
+        monitor,
+        scopes: rows,
+        incidents: incidents.iter().map(|one| (&**one).into()).collect(),
+        request_incidents: request_ids(&incidents),
+        missing: (!missing.is_empty()).then(|| missing.join("; ")),
+        graphs: history.graphs,
+    }
+}
+
+/// Returns the largest incidents of the selected hosts, the oldest first.
+fn list_incidents(
+    incidents: &[Arc<Incident>],
+    fleet: &Fleet,
+    query: &ReportQuery,
+    scopes: &BTreeMap<Scope<'_>, Coverage>,
+    time: &Range<u64>,
+    missing: &mut Vec<String>,
+) -> Vec<Arc<Incident>> {
     let mut incidents = incidents.to_vec();
-    incidents.retain(|incident| {
-        (has_requests || !incident.is_of_requests) && is_selected(incident, &fleet, query, scopes)
-    });
+    incidents.retain(|incident| is_selected(incident, fleet, query, scopes));
     if incidents.len() > MAX_INCIDENTS {
         missing.push(format!(
             "the {MAX_INCIDENTS} largest of {} incidents are listed",
@@ -110,13 +124,15 @@ pub(super) fn make(
         incidents.truncate(MAX_INCIDENTS);
     }
     sort_by_rank(&mut incidents, |incident| period(incident).start.into());
-    NetworkReport {
-        monitor,
-        scopes: rows,
-        incidents: incidents.iter().map(|one| (&**one).into()).collect(),
-        missing: (!missing.is_empty()).then(|| missing.join("; ")),
-        graphs: history.graphs,
-    }
+    incidents
+}
+
+/// Returns the IDs of the incidents that are about HTTP or TLS requests.
+fn request_ids(incidents: &[Arc<Incident>]) -> Vec<String> {
+    let of_requests = incidents.iter().filter(|incident| incident.is_of_requests);
+    of_requests
+        .map(|incident| incident.headline.id.clone())
+        .collect()
 }
 
 /// Names the scopes whose row is missing.
@@ -247,5 +263,32 @@ mod tests {
         incident.recovered = Some(900_000);
         assert!(is_degradation_in(&incident, &(500_000..800_000)));
         assert!(!is_degradation_in(&incident, &(700_000..800_000)));
+    }
+
+    #[test]
+    fn failing_requests_are_listed_and_marked() {
+        let incidents = [("pings", false), ("requests", true)].map(|(id, is_of_requests)| {
+            let headline = Headline::draft(
+                IncidentKind::Loss,
+                IncidentScope::Other,
+                Severity::Warning,
+                0,
+                0,
+            );
+            let mut incident = Incident::new(headline);
+            (incident.headline.id, incident.is_of_requests) = (id.to_owned(), is_of_requests);
+            Arc::new(incident)
+        });
+        let (fleet, query, scopes) = (Fleet::default(), ReportQuery::default(), BTreeMap::new());
+        let listed = list_incidents(
+            &incidents,
+            &fleet,
+            &query,
+            &scopes,
+            &(0..1),
+            &mut Vec::new(),
+        );
+        assert_eq!(listed.len(), 2);
+        assert_eq!(request_ids(&listed), ["requests"]);
     }
 }

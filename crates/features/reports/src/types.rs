@@ -57,6 +57,9 @@ pub struct NetworkReport {
     pub scopes: Vec<ScopeQuality>,
     /// The incidents of loss, delay, MTU, flapping, disputed hosts and partitions, the oldest first.
     pub incidents: Vec<IncidentReport>,
+    /// The IDs of those `incidents` that are about HTTP or TLS requests, and not about pings.
+    #[serde(default)]
+    pub request_incidents: Vec<String>,
     /// A notice of what these lists lack.
     pub missing: Option<String>,
     /// The graphs of the worst scopes, the worst first, if they were asked for.

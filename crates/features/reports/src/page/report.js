@@ -179,8 +179,12 @@ function content({ since, until, time_zone: timeZone, missing, objective, total,
     const down = targets.filter((target) => target.down_seconds > 0);
     const worst = (network.graphs ?? []).map((graph) => ({ ...network.scopes.find(({ scope }) => scope === graph.scope), ...graph, since, until }));
     const scopes = [...worst, ...network.scopes.filter(({ scope }) => !worst.some((graph) => graph.scope === scope))];
-    const graphs = scopes.length === 1 && worst.length === 1 ? largeGraph(worst[0], network.incidents, timeZone, page.clientWidth) : smallGraphs(worst, scopes.length, timeZone);
-    const degradations = table('Incidents of loss and delay', ['Scope', 'What', 'Began', 'Lasted'], network.incidents.map(degradation));
+    // Failing requests are a fault of the servers, unless the site's figures are those of requests, too.
+    const ofServers = site && !site.requests ? network.incidents.filter(({ id }) => network.request_incidents.includes(id)) : [];
+    const ofNetwork = network.incidents.filter((incident) => !ofServers.includes(incident));
+    const graphs = scopes.length === 1 && worst.length === 1 ? largeGraph(worst[0], ofNetwork, timeZone, page.clientWidth) : smallGraphs(worst, scopes.length, timeZone);
+    const incidentTable = (title, listed) => table(title, ['Scope', 'What', 'Began', 'Lasted'], listed.map(degradation));
+    const degradations = incidentTable('Incidents of loss and delay', ofNetwork);
     const availability = [
         element('p', { className: 'verdict' }, element('b', {}, percent(total.availability)), ` available${unknownPart(total)}${goal}${caveat}`),
         list(facts),
@@ -198,6 +202,7 @@ function content({ since, until, time_zone: timeZone, missing, objective, total,
         element('h2', {}, 'Availability of the hosts, including failures of their services'),
         ...availability,
         ...sums,
+        incidentTable('Incidents of HTTP and TLS requests', ofServers),
     ];
     const ofFleet = () => [
         ...availability,
