@@ -71,6 +71,7 @@ fn first_screen_says_what_is_broken() {
         "#hosts tbody",
         r"^zombie\s+drained since \d\d:\d\d\s+<b>restart failed\s+web-5.*198.19.4.14 batch\s+[\d.]+ %",
     );
+    assert_list_stays_in_place(&browser);
     browser.until("document.querySelectorAll('#hosts .sparkline').length === 15 && !document.querySelector('#sites section')");
 
     daemon.reload(&ZOMBIE.replace("/28", "/23"));
@@ -84,6 +85,19 @@ fn first_screen_says_what_is_broken() {
     browser.open(&format!("{front}targets/web/web-5"));
     shows("#page", "zombie since.*drained since.*Services.*Last pings");
     assert_quiet(&browser);
+}
+
+/// Lists web-5 in a state, and in a view of its group.
+const LIST_HOST: &str = "
+    const { showHosts } = await import(new URL('page/hosts.js', document.baseURI));
+    const [host] = (await (await fetch('api/v1/targets?group=web')).json()).targets;
+    const list = (state, view) => showHosts({ targets: [{ ...host, state, loss: 0.5 }], isWhole: true }, { group: 'web', ...view }, []);";
+
+fn assert_list_stays_in_place(browser: &Browser<'_>) {
+    let previous = browser.run_async(&format!(
+        "{LIST_HOST} return ['up', 'critical', 'dead'].map((state) => (list(state), document.querySelector('#hosts').previousElementSibling.id));"
+    ));
+    assert_eq!(previous, json!(["graphs", "graphs", "news"]));
 }
 
 #[test]

@@ -79,10 +79,11 @@ function rowLimit({ isTrouble, isWhole, targets }, view) {
 
 /**
  * Puts the list before the graphs, unless they are what the reader came for: on a wall, or in a
- * group or zone in which no host is down.
+ * group or zone in which no host is down. Under loss, hosts are `critical` for moments, which must
+ * not move the list.
  */
 function placeList({ isTrouble, isWhole, targets }, { group, label, isWall }) {
-    const isHealthyPart = (group || label) && (isTrouble || isWhole) && !targets.some(isDown);
+    const isHealthyPart = (group || label) && (isTrouble || isWhole) && !targets.some((host) => isDown(host) && host.state !== 'critical');
     const previous = isWall || isHealthyPart ? graphs : news;
     if (section.previousElementSibling !== previous) {
         previous.after(section);
