@@ -60,6 +60,10 @@ const CASES: &[(&str, &str)] = &[
         "failRequests(); site.has_other_hosts = true",
         "/Incidents of loss and delay.*failing requests/s.test(page.innerText)",
     ),
+    (
+        "silence()",
+        "!page.querySelector('.plot') && page.querySelector('.verdict').innerText.includes('available')",
+    ),
 ];
 
 #[test]

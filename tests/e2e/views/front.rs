@@ -72,6 +72,7 @@ fn first_screen_says_what_is_broken() {
         r"^zombie\s+drained since \d\d:\d\d\s+<b>restart failed\s+web-5.*198.19.4.14 batch\s+[\d.]+ %",
     );
     assert_list_stays_in_place(&browser);
+    assert_unpinged_host_has_an_availability(&browser);
     browser.until("document.querySelectorAll('#hosts .sparkline').length === 15 && !document.querySelector('#sites section')");
 
     daemon.reload(&ZOMBIE.replace("/28", "/23"));
@@ -98,6 +99,17 @@ fn assert_list_stays_in_place(browser: &Browser<'_>) {
         "{LIST_HOST} return ['up', 'critical', 'dead'].map((state) => (list(state), document.querySelector('#hosts').previousElementSibling.id));"
     ));
     assert_eq!(previous, json!(["graphs", "graphs", "news"]));
+}
+
+fn assert_unpinged_host_has_an_availability(browser: &Browser<'_>) {
+    let text = browser.run_async(
+        "const { smokeSection } = await import(new URL('page/smoke.js', document.baseURI));
+         const steps = [{ rtt_seconds: null, loss: null, down: 0, observed: 1 }];
+         const availability = [{ days: 1, availability: 1, observed_seconds: 86400 }];
+         return smokeSection({ parameters: { group: 'web' }, report: { scope: 'group=web', steps, availability } }, 800).textContent;",
+    );
+    let expected = "No pings were measured in this time.Available in the lastday 100 %";
+    assert!(text.as_str().unwrap().ends_with(expected), "{text}");
 }
 
 #[test]

@@ -3,7 +3,7 @@
 import { go } from './address.js';
 import { withParameters } from './choices.js';
 import { fitted } from './smoke.js';
-import { plot, recordedMillis, smallPlot } from './smoke-plot.js';
+import { hasMeasurements, plot, recordedMillis, smallPlot } from './smoke-plot.js';
 import { list } from './table.js';
 import { duration, element, number } from './text.js';
 import { LOCAL_ZONE } from './time-zone.js';
@@ -89,6 +89,9 @@ function withoutServices(graph) {
     const steps = graph.steps.map((step) => ({ ...step, down: step.unreachable ?? step.down }));
     return { ...graph, steps };
 }
+
+/** @type {(graph: Graph) => boolean} Whether a report's graph would show anything. */
+export const isDrawable = (graph) => hasMeasurements(withoutServices(graph));
 
 /**
  * @param {Graph[]} graphs

@@ -4,7 +4,7 @@ import { addressOf, go } from './address.js';
 import { ask } from './api.js';
 import { choice, withParameters } from './choices.js';
 import { incidentLink, symptom } from './incidents.js';
-import { QUALITY_COLUMNS, largeGraph, quality, siteFigures, smallGraphs } from './report-network.js';
+import { QUALITY_COLUMNS, isDrawable, largeGraph, quality, siteFigures, smallGraphs } from './report-network.js';
 import { PERIODS, PeriodError, readPeriod } from './report-period.js';
 import { list, table } from './table.js';
 import { duration, element, number, showParts } from './text.js';
@@ -177,7 +177,7 @@ function content({ since, until, time_zone: timeZone, missing, objective, total,
     const cost = ({ incident, host_seconds: seconds }) => [...what(incident), summed(seconds)];
     const degradation = (incident) => [...what(incident), incident.until ? lasted((Date.parse(incident.until) - Date.parse(incident.since)) / 1e3) : 'not over'];
     const down = targets.filter((target) => target.down_seconds > 0);
-    const worst = (network.graphs ?? []).map((graph) => ({ ...network.scopes.find(({ scope }) => scope === graph.scope), ...graph, since, until }));
+    const worst = (network.graphs ?? []).filter(isDrawable).map((graph) => ({ ...network.scopes.find(({ scope }) => scope === graph.scope), ...graph, since, until }));
     const scopes = [...worst, ...network.scopes.filter(({ scope }) => !worst.some((graph) => graph.scope === scope))];
     // Failing requests are a fault of the servers, unless the site's figures are those of requests, too.
     const ofServers = site && !site.requests ? network.incidents.filter(({ id }) => network.request_incidents.includes(id)) : [];

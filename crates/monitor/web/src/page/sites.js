@@ -5,7 +5,7 @@ import { choice, withParameters } from './choices.js';
 import { drawPart } from './failures.js';
 import { lossText } from './measures.js';
 import { stateOfRow } from './site-state.js';
-import { askHistory, fitted, historyParameters, isRangeChosen, noGraphNote } from './smoke.js';
+import { askHistory, fitted, historyParameters, isObserved, isRangeChosen, noGraphNote } from './smoke.js';
 import { gridSignature, pages } from './smoke-grid.js';
 import { hasMeasurements, recordedMillis, smallPlot } from './smoke-plot.js';
 import { stateMark } from './states.js';
@@ -126,7 +126,7 @@ function section({ parameters, report, problem }) {
     const head = element('div', { className: 'smoke-head' }, element('h2', {}, `Delay and loss${kind}`), rangeChoices(parameters));
     const notes = [
         problem && `No graphs: ${problem}.`,
-        report && !report.graphs.some(hasMeasurements) && noGraphNote(),
+        report && !report.graphs.some(hasMeasurements) && noGraphNote(report.graphs),
         report && report.ranked < report.count && `Of ${number(report.count)}, only the ${number(report.ranked)} that were worst at the end of this time were ranked.`,
         report?.damage && `${report.damage}.`,
     ];
@@ -162,10 +162,11 @@ function row(graph, report) {
     const kind = graph.group && report.graphs.some(({ zone }) => zone.length > 0) ? 'group ' : '';
     const name = [element('a', { href }, kind + nameOf(graph)), graph.requests ? element('span', {}, 'HTTP or TLS') : null, element('span', { className: 'faults' })];
     const isDrawn = hasMeasurements(graph);
+    const hasFigures = isDrawn || isObserved(graph);
     return element(
         'li',
-        { className: isDrawn ? '' : 'undrawn' },
-        element('div', { className: 'site-figures' }, element('div', { className: 'site-name' }, ...name), isDrawn ? figures(graph, report) : null),
+        { className: hasFigures ? '' : 'undrawn' },
+        element('div', { className: 'site-figures' }, element('div', { className: 'site-name' }, ...name), hasFigures ? figures(graph, report) : null),
         element('a', { className: 'site-plot', href, hidden: !isDrawn, ariaHidden: true, tabIndex: -1 }),
     );
 }
@@ -182,7 +183,7 @@ function figures(graph, report) {
     const header = (scope, text) => element('th', { scope }, text);
     const rows = ['delay', 'loss', 'uptime'].map((name, at) =>
         element('tr', {}, header('row', name), element('td', {}, one[at + 1] ?? '–'), element('td', {}, all[at + 1])));
-    return element('table', {}, element('tr', {}, element('td'), header('col', one[0]), header('col', all[0])), ...rows);
+    return element('table', {}, element('tr', {}, element('td'), header('col', one[0]), header('col', all[0])), ...(hasMeasurements(graph) ? rows : rows.slice(-1)));
 }
 
 /**
@@ -218,6 +219,6 @@ function overall({ steps, loss, down }) {
         'whole graph',
         medians.length === 0 ? 'no reply' : low === high ? low : `${low.replace(' ms', '')} to ${high}`,
         medians.length === 0 ? '–' : lossText(loss),
-        steps.some((step) => step.observed > 0) ? uptimeText(1 - down) : '–',
+        isObserved({ steps }) ? uptimeText(1 - down) : '–',
     ];
 }

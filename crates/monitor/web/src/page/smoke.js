@@ -69,8 +69,24 @@ export function isRangeChosen() {
     return /[?&](since|until)=/.test(location.search);
 }
 
-/** @returns {string} Why there is no graph. */
-export function noGraphNote() {
+/**
+ * Returns whether hosts were judged in the time of a graph. With `pings: off`, they have an uptime
+ * but no measurements.
+ * @param {{ steps: { observed: number }[] }} graph
+ * @returns {boolean}
+ */
+export function isObserved({ steps }) {
+    return steps.some((step) => step.observed > 0);
+}
+
+/**
+ * @param {{ steps: { observed: number }[] }[]} graphs
+ * @returns {string} Why none of them is drawn.
+ */
+export function noGraphNote(graphs) {
+    if (graphs.some(isObserved)) {
+        return 'No pings were measured in this time.';
+    }
     return isRangeChosen() ? 'Nothing was recorded in this time.' : 'No history yet. The graphs get a new point each minute.';
 }
 
@@ -117,8 +133,12 @@ export function smokeSection(smoke, width) {
     const notices = [report?.missing && `No longer recorded: ${report.missing}`, report?.damage, ...(report?.notices ?? []).map((text) => `Note: ${text}`)];
     const notes = notices.filter(Boolean).map((text) => note(`${text}.`));
     const head = element('div', { className: 'smoke-head' }, title, ranges(parameters));
-    if (problem || !hasMeasurements(report)) {
-        return section(head, ...(notes.length > 0 ? notes : [note(problem ?? noGraphNote())]));
+    if (problem) {
+        return section(head, note(problem));
+    }
+    if (!hasMeasurements(report)) {
+        const hasAvailability = report.availability.some((period) => period.observed_seconds > 0);
+        return section(head, ...(notes.length > 0 ? notes : [note(noGraphNote([report]))]), hasAvailability ? availability(report.availability) : null);
     }
     const zoom = (since, until) => go(withRange({ since: since.toISOString(), until: until.toISOString() }));
     return section(head, plot(fitted(report, [report]), width, zoom), availability(report.availability), ...notes);
