@@ -9,7 +9,7 @@ import { clockTime } from './time-zone.js';
 /** @typedef {{ count: number, targets: { group: string, target: string }[] }} Drained */
 
 /** The summary counts the whole fleet, so its answer serves for this long, ms. */
-const FRESH = 4_000;
+const FRESH = 30_000;
 
 const line = /** @type {HTMLElement} */ (document.querySelector('#drained'));
 
