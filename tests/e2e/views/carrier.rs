@@ -64,6 +64,10 @@ const CASES: &[(&str, &str)] = &[
         "silence()",
         "!page.querySelector('.plot') && page.querySelector('.verdict').innerText.includes('available')",
     ),
+    (
+        "site.labels = [['site', 'a,b']]",
+        "/label=site%3D%22a%2Cb%22.*step=1m/.test(page.querySelector('.smoke [download]').href)",
+    ),
 ];
 
 #[test]

@@ -182,12 +182,16 @@ fn assert_report_suits_a_carrier(browser: &Browser<'_>) {
     );
     browser.until("document.querySelector('.report .plot').clientWidth === document.querySelector('#page').clientWidth");
     browser.until("/0 %.*(25|50) %/.test(document.querySelector('.report .plot').textContent)");
+    let csv = browser.run_async(
+        "return (await fetch(document.querySelector('[download=\"latency.csv\"]').href)).text();",
+    );
+    assert!(csv.as_str().unwrap().contains(",198.19.32.0/24"), "{csv}");
     let bars = browser.run_async(
         "const { largeGraph } = await import(new URL('page/report-network.js', document.baseURI));
          const [since, until] = ['2026-01-01T00:00Z', '2026-01-01T00:01Z'];
          const zombies = { time: since, rtt_seconds: Array(5).fill(0.01), loss: 0, down: 0.5 };
          const steps = [{ ...zombies, unreachable: 0 }, zombies, { ...zombies, unreachable: 0.2 }, { ...zombies, rtt_seconds: null, down: 1 }];
-         return steps.map((step) => largeGraph({ scope: 'site=a', since, until, step_seconds: 60, steps: [step], loss: 0, pings_sent: null, pings_lost: null,
+         return steps.map((step) => largeGraph({ scope: 'site=a', labels: [['site', 'a']], since, until, step_seconds: 60, steps: [step], loss: 0, pings_sent: null, pings_lost: null,
              observed_seconds: 60 }, [], 'UTC', 800).querySelector('.plot .down').getAttribute('d') !== '');",
     );
     assert_eq!(bars, serde_json::json!([false, true, true, true]));

@@ -227,6 +227,10 @@ fn rows(
             let series = Series::zone(scope);
             ScopeQuality {
                 scope: series.name().to_owned(),
+                labels: scope
+                    .iter()
+                    .map(|&(name, value)| [name.to_owned(), value.to_owned()])
+                    .collect(),
                 has_other_hosts: coverage.has_others,
                 zone: by.and_then(value_of),
                 group: value_of("group"),

@@ -72,6 +72,9 @@ pub struct NetworkReport {
 pub struct ScopeQuality {
     /// Its name in the history, such as `site=fra` or `group=web`.
     pub scope: String,
+    /// The names and values of its labels, from coarse to fine. A group has the label `group`.
+    #[serde(default)]
+    pub labels: Vec<[String; 2]>,
     /// Whether its figures also cover hosts outside of the selection.
     #[serde(default)]
     pub has_other_hosts: bool,

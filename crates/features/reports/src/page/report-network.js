@@ -7,13 +7,17 @@ import { hasMeasurements, plot, recordedMillis, smallPlot } from './smoke-plot.j
 import { list } from './table.js';
 import { duration, element, number } from './text.js';
 import { LOCAL_ZONE } from './time-zone.js';
+import { selectorOfZone } from './zones.js';
 
 /** The width for which a small graph is drawn, in pixels. It is scaled to fit the screen or the paper. */
 const SMALL_WIDTH = 380;
 
+/** @type {Record<number, string>} The API's names of the lengths of steps, by their seconds. */
+const STEP_NAMES = { 60: '1m', 900: '15m', 3_600: '1h', 43_200: '12h' };
+
 /** @typedef {import('./smoke-plot.js').Step & { unreachable?: number }} Step */
 /** @typedef {{ sources: string[], destinations: string[], addresses: number }} Endpoints */
-/** @typedef {{ scope: string, requests: boolean, rtt_median_seconds: ?number, rtt_p95_seconds: ?number, loss: ?number, observed_seconds: number,
+/** @typedef {{ scope: string, labels: string[][], requests: boolean, rtt_median_seconds: ?number, rtt_p95_seconds: ?number, loss: ?number, observed_seconds: number,
  *     pings_sent: ?number, pings_lost: ?number, unreachable: ?number, endpoints?: Endpoints }} Quality */
 /** @typedef {Quality & { since: string, until: string, step_seconds: number, steps: Step[] }} Graph */
 
@@ -113,9 +117,10 @@ function graphNotes(graphs, timeZone) {
  * @returns {HTMLElement}
  */
 export function largeGraph(graph, incidents, timeZone, width) {
-    const { scope, since, until } = graph;
-    const subject = /^group=[^,]*$/.test(scope) ? ['group', scope.slice('group='.length)] : ['label', scope];
-    const numbers = new URL(`api/v1/latency?${new URLSearchParams([subject, ...Object.entries({ since, until, format: 'csv' })])}`, document.baseURI);
+    const { labels, since, until } = graph;
+    const subject = labels[0][0] === 'group' ? labels[0] : ['label', selectorOfZone(labels)];
+    const parameters = Object.entries({ since, until, step: STEP_NAMES[graph.step_seconds], format: 'csv' }).filter(([, value]) => value);
+    const numbers = new URL(`api/v1/latency?${new URLSearchParams([subject, ...parameters])}`, document.baseURI);
     /** @type {(from: Date, to: Date) => void} */
     const zoom = (from, to) => go(withParameters({ since: from.toISOString(), until: to.toISOString(), period: '', month: '' }));
     // The averages of the steps would differ slightly from the report's own figures.
