@@ -72,6 +72,7 @@ fn first_screen_says_what_is_broken() {
         r"^zombie\s+drained since \d\d:\d\d\s+<b>restart failed\s+web-5.*198.19.4.14 batch\s+[\d.]+ %",
     );
     assert_list_stays_in_place(&browser);
+    assert_sorted_zombie_has_figures(&browser);
     assert_unpinged_host_has_an_availability(&browser);
     browser.until("document.querySelectorAll('#hosts .sparkline').length === 15 && !document.querySelector('#sites section')");
 
@@ -110,6 +111,16 @@ fn assert_unpinged_host_has_an_availability(browser: &Browser<'_>) {
     );
     let expected = "No pings were measured in this time.Available in the lastday 100 %";
     assert!(text.as_str().unwrap().ends_with(expected), "{text}");
+}
+
+fn assert_sorted_zombie_has_figures(browser: &Browser<'_>) {
+    let is_shown = browser.run_async(&format!(
+        "{LIST_HOST} list('up'); list('zombie', {{ sort: 'loss' }});
+         const isShown = document.querySelector('#hosts td.loss').checkVisibility();
+         list('up');
+         return isShown;"
+    ));
+    assert_eq!(is_shown, true);
 }
 
 #[test]

@@ -167,8 +167,8 @@ function row(target, view, hasUptime) {
         .filter(Boolean).join('; ');
     const uptime = element('td', { className: 'uptime' });
     Object.assign(uptime.dataset, { group, target: target.target });
-    // A silent host has no figures, and those of a zombie say nothing about its fault.
-    const hasFigures = target.state !== 'zombie' && !(target.rtt_seconds === null && loss === null);
+    // A silent host has no figures, and those of a zombie say nothing about its fault, unless the list is sorted by one.
+    const hasFigures = (target.state !== 'zombie' || view.sort) && !(target.rtt_seconds === null && loss === null);
     const isHealthy = target.state === 'up' && !(target.slow || lossy || flapping);
     return element(
         'tr',
