@@ -76,6 +76,17 @@ fn first_screen_says_what_is_broken() {
     assert_unpinged_host_has_an_availability(&browser);
     browser.until("document.querySelectorAll('#hosts .sparkline').length === 15 && !document.querySelector('#sites section')");
 
+    shows("#hosts thead", "Uptime 24 h");
+    browser.run(
+        "const send = fetch;
+         window.fetch = (url, options) => (/v1.report/.test(url) ? Promise.reject(new Error()) : send(url, options));
+         const now = performance.now.bind(performance);
+         performance.now = () => now() + 10000;",
+    );
+    browser.until(
+        "[...document.querySelectorAll('#hosts td.uptime')].every((cell) => !cell.textContent)",
+    );
+
     daemon.reload(&ZOMBIE.replace("/28", "/23"));
     shows("#hosts", "^Not up.*web-5");
     shows("#sites", "batch.*web.*No history yet");

@@ -149,7 +149,7 @@ export function showHosts(page, view, incidents) {
 function headers(view, hasUptimes) {
     const link = (sort, name) => choice(addressOf({ ...view, sort: sort === view.sort ? '' : sort }), name, sort === view.sort);
     const titles = ['State', 'Host', 'Since', 'Why'].map((name) => element('th', { scope: 'col' }, name));
-    const uptime = element('th', { scope: 'col', className: 'uptime', title: 'Of the time that was observed in the last 24 hours' }, 'Uptime');
+    const uptime = element('th', { scope: 'col', className: 'uptime', title: 'Of the time that was observed in the last 24 hours' }, 'Uptime 24 h');
     return element('tr', {}, ...titles.toSpliced(2, 0, hasUptimes ? uptime : null), ...measureHeaders(link));
 }
 

@@ -25,10 +25,9 @@ export async function refreshUptimes(limit, show) {
     /** @type {{ targets: { group: string, target: string, availability: ?number }[] } | null} */
     const report = await ask('report', { since: '24h', limit }).catch(() => null);
     asked = performance.now();
-    if (report) {
-        uptimes = new Map(report.targets.flatMap(({ group, target, availability }) => (availability === null ? [] : [[`${group}/${target}`, availability]])));
-        show();
-    }
+    // After a failure, the old figures could show 100 % for a host that has died since.
+    uptimes = new Map(report?.targets.flatMap(({ group, target, availability }) => (availability === null ? [] : [[`${group}/${target}`, availability]])));
+    show();
 }
 
 /**
