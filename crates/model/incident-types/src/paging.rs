@@ -157,7 +157,9 @@ impl PagingIndex {
                     ..paging(PagingState::Waiting, reason, severity)
                 }
             }
-            Entry::Maintenance => excused("a maintenance window covers this host"),
+            Entry::Maintenance => {
+                excused("a maintenance window covers this host or its dead parent")
+            }
             Entry::Elastic => excused(&format!(
                 "group {group} pages only if fewer than min_up of its hosts work"
             )),

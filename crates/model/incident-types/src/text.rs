@@ -336,6 +336,7 @@ fn has_relapsed(incident: &Incident) -> bool {
     let mut sizes = incident.timeline.iter().rev().map(|step| step.affected);
     incident.affected > 0
         && incident.headline.is_of_hosts()
+        && incident.successors.is_empty()
         && is_recovering(incident)
         && sizes.find(|&size| size == 0 || 2 * size > incident.peak) == Some(0)
 }
@@ -372,6 +373,10 @@ fn current_cause(incident: &Incident, count: u32) -> String {
                 "affected:"
             };
             format!("; {lead} {}", plain.as_ref().unwrap_or(names))
+        }
+        // These causes are in the present tense.
+        (None, Some(plain)) if end(incident).is_some() && !headline.kind.is_silence() => {
+            format!("; at the time: {plain}")
         }
         (None, Some(plain)) => format!("; {plain}"),
         (None, None) => format!(", {label}"),
@@ -438,11 +443,18 @@ fn afterword(incident: &Incident, is_for_note: bool) -> Vec<String> {
         }
     });
     let successors = successors.collect::<Vec<_>>().join(" and ");
+    let lead = if incident.eased.is_none() {
+        "not over: "
+    } else {
+        ""
+    };
     let successors = match incident.successors.len() {
         0 => None,
         _ if is_for_note => Some(format!("continued as {successors}")),
-        1 => Some(format!("a separate incident follows for {successors}")),
-        _ => Some(format!("separate incidents follow for {successors}")),
+        1 => Some(format!(
+            "{lead}a separate incident follows for {successors}"
+        )),
+        _ => Some(format!("{lead}separate incidents follow for {successors}")),
     };
     let diagnosis = diagnosis(incident).map(str::to_owned);
     [withdrawn, successors, diagnosis]
@@ -480,8 +492,13 @@ fn tally(headline: &Headline) -> Option<String> {
         _ => "in total".to_owned(),
     };
     let verb = if down == 1 { "is" } else { "are" };
+    let state = if headline.kind.is_of_services() {
+        "out of service"
+    } else {
+        "down"
+    };
     Some(format!(
-        "{place}, {} of {} {verb} down now",
+        "{place}, {} of {} {verb} {state} now",
         number(down),
         hosts(total)
     ))

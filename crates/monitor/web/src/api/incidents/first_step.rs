@@ -90,7 +90,7 @@ pub(super) fn choose(
             "Read the log of the job and of its scheduler. The incident ends with the next successful run."
         }
         (IncidentKind::Certificate, _) => {
-            "The certificate expires soon. Replace it on each listed target, and reload the server. If renewal is \
+            "Replace the certificate on each listed target, and reload the server. If renewal is \
              automatic, read the log of the ACME client. For an intermediate certificate, get the current chain \
              from the certificate authority."
         }
