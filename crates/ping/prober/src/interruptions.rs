@@ -49,10 +49,13 @@ pub(crate) struct BeatRhythm {
 impl BeatRhythm {
     /// Returns the rhythm of a sender that has sent `beats` in the `span` (ns) after its first one.
     /// It may beat less often than `limits` expect. A sender that runs once for each beat shows no
-    /// mean, so it gets the longest gap that its limits allow.
+    /// mean, so it gets the longest gap that its limits allow. So does one whose timeout is so
+    /// tight that one lost beat and one gap above the mean would end its session.
     pub(crate) fn new(limits: SilenceLimits, span: u64, beats: u32) -> Self {
         let gap = match span.checked_div(beats.into()) {
-            Some(mean) if span >= limits.interval => mean.min(limits.timeout),
+            Some(mean) if span >= limits.interval && limits.timeout > 2 * limits.interval => {
+                mean.min(limits.timeout)
+            }
             _ if limits.is_long_session() => limits.timeout,
             _ => limits.overdue,
         };
@@ -193,5 +196,19 @@ mod tests {
         interruptions.overflow(PORT, at(24 * HOUR), at(24 * HOUR + 1));
         let silence = interruptions.silence(job, Some(PORT), at(0), at(49 * HOUR));
         assert_eq!(silence, 0);
+    }
+
+    #[test]
+    fn lost_beat_of_an_irregular_sender_does_not_end_a_tight_session() {
+        let policy = SessionPolicy {
+            timeout: 90 * SECOND,
+            interval: 60 * SECOND,
+            critical_after: 2,
+        };
+        // The mean gap is 62 s. The beat at 68 s is lost, and the next one comes 68 s later.
+        let rhythm = BeatRhythm::new(policy.limits(0), 620 * SECOND, 10);
+        let mut interruptions = Interruptions::default();
+        interruptions.overflow(PORT, at(68), at(68));
+        assert!(interruptions.silence(rhythm, Some(PORT), at(0), at(136)) < policy.timeout);
     }
 }
