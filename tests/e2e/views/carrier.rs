@@ -30,11 +30,11 @@ const CASES: &[(&str, &str)] = &[
     ),
     (
         "site.unreachable = 0.25",
-        "page.innerText.includes('60 sent; hosts unreachable for 25.000 % of the time')",
+        "page.innerText.includes('60 sent; the average host was unreachable for 25.000 % of the time')",
     ),
     (
         "silence(); site.unreachable = 1",
-        "page.querySelector('.verdict').innerText === 'Hosts unreachable for 100.000 % of the time'",
+        "page.querySelector('.verdict').innerText === 'Hosts were unreachable for 100.000 % of the time'",
     ),
     (
         "site.pings_sent = site.pings_lost = site.unreachable = null",

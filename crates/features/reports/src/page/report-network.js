@@ -51,9 +51,9 @@ function headline({ loss, pings_sent: sent, pings_lost: lost, unreachable }, pro
     }
     const outage = [' unreachable for ', figure(unreachable), ' of the time'];
     if (sent === 0) {
-        return ['Hosts', ...outage];
+        return ['Hosts were', ...outage];
     }
-    return [figure(lost / sent), ` of ${probes} lost: ${number(lost)} of ${number(sent)} sent`, ...(unreachable ? ['; hosts', ...outage] : [])];
+    return [figure(lost / sent), ` of ${probes} lost: ${number(lost)} of ${number(sent)} sent`, ...(unreachable ? ['; the average host was', ...outage] : [])];
 }
 
 /**

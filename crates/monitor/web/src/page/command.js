@@ -23,7 +23,7 @@ export function maintenanceCommand(hosts) {
         // `navigator.clipboard` is missing on plain HTTP.
         button.textContent = document.execCommand('copy') ? 'Copied' : 'Press Ctrl+C';
     });
-    const effect = ' What is down now will not page until it is up again, however long that takes. Everything else still pages.';
+    const effect = ' Once you run it, what is down now will not page until it is up again, however long that takes. Everything else still pages.';
     return element('span', { className: 'command' }, 'On the monitor, run ', code, ' ', button, effect);
 }
 

@@ -56,7 +56,7 @@ export function figureTexts({ rtt_median_seconds: median, rtt_p99_seconds: p99, 
  * @param {boolean} hasRankings False where the list above already has the wanted hosts.
  */
 export function showDelays({ total, slowest, lossiest, partial }, hasRankings) {
-    const names = ['median', '99th percentile', 'loss of living hosts'];
+    const names = ['median', '99th percentile', 'ping loss, without dead hosts'];
     shardNote.hidden = !partial;
     figures.replaceChildren(...figureTexts(total).map((text, at) => text && element('span', {}, element('b', {}, text), ` ${names[at]}`)));
     showLossiest(hasRankings ? lossiest : []);
