@@ -72,7 +72,7 @@ impl CheckResult {
 }
 
 impl Check {
-    /// Returns the program that it runs; empty if it is no command.
+    /// Returns the program that a command check runs, or an empty string for other checks.
     pub fn program(&self) -> &str {
         match self {
             Self::Command(check) => check.program(),

@@ -329,7 +329,7 @@ impl ServiceWatch {
         }
     }
 
-    /// Logs each change once. A new line of output alone is no change.
+    /// Logs each change of the outcome once. Output that differs does not count as a change.
     fn log_outcome(&mut self, result: &CheckResult, now: Instant, metrics: &Metrics) {
         let (name, outcome) = (&self.name, &result.outcome);
         metrics.check(name, outcome.is_ok());

@@ -1,6 +1,6 @@
 //! Publishes what agents tell about their services: why a check fails, and their restarts.
 //!
-//! A new reason is no event. It is in the history only as part of a verdict that follows it.
+//! A changed reason does not create an event. The history stores it with the next verdict.
 
 use std::{collections::HashMap, sync::Arc};
 
