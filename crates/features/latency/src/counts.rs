@@ -7,7 +7,7 @@
 use crate::{
     Summary,
     segment::Record,
-    summary::{CHECK_BITS, OBSERVED_BITS, RATIO_BITS, RECORD, checksum, most},
+    summary::{OBSERVED_BITS, RATIO_BITS, RECORD, most, seal, unseal},
 };
 
 /// The subfolder of the history that has these records, in the same tiers and file format.
@@ -67,19 +67,11 @@ impl Record for PingCounts {
             (scaled(step.unreachable.sqrt(), RATIO_BITS), RATIO_BITS),
         ];
         let push = |word: u128, (value, bits): (u64, u32)| word << bits | u128::from(value);
-        let word = fields.into_iter().fold(0, push);
-        let record = word << CHECK_BITS | checksum(word, key, time);
-        std::array::from_fn(|at| record.to_le_bytes()[at])
+        seal(fields.into_iter().fold(0, push), key, time)
     }
 
     fn decode(record: &[u8; RECORD], key: u64, time: u64) -> Option<Self> {
-        let mut bytes = [0; 16];
-        bytes[..RECORD].copy_from_slice(record);
-        let record = u128::from_le_bytes(bytes);
-        let mut word = record >> CHECK_BITS;
-        if record == 0 || word << CHECK_BITS | checksum(word, key, time) != record {
-            return None;
-        }
+        let mut word = unseal(record, key, time)?;
         let mut pop = |bits: u32| {
             let value = word as u64 & ((1 << bits) - 1);
             word >>= bits;

@@ -17,7 +17,7 @@ pub(crate) const RECORD: usize = 12;
 const RTT_BITS: u32 = 10;
 pub(crate) const RATIO_BITS: u32 = 12;
 pub(crate) const OBSERVED_BITS: u32 = 10;
-pub(crate) const CHECK_BITS: u32 = 11;
+const CHECK_BITS: u32 = 11;
 
 /// Round-trip times are logarithms from 1 µs, with so many steps for each doubling: right to 0.8 %, up to 4.8 s.
 const RTT_STEPS: f64 = 46.0;
@@ -112,18 +112,11 @@ impl Record for Summary {
         push(self.down.sqrt() * most(RATIO_BITS), RATIO_BITS);
         push(self.observed * most(OBSERVED_BITS), OBSERVED_BITS);
         push(self.is_maintenance.into(), 1);
-        let word = word << CHECK_BITS | checksum(word, key, time);
-        std::array::from_fn(|at| word.to_le_bytes()[at])
+        seal(word, key, time)
     }
 
     fn decode(record: &[u8; RECORD], key: u64, time: u64) -> Option<Self> {
-        let mut bytes = [0; 16];
-        bytes[..RECORD].copy_from_slice(record);
-        let record = u128::from_le_bytes(bytes);
-        let mut word = record >> CHECK_BITS;
-        if word == 0 || word << CHECK_BITS | checksum(word, key, time) != record {
-            return None;
-        }
+        let mut word = unseal(record, key, time).filter(|&word| word != 0)?;
         let mut pop = |bits: u32| {
             let value = word as u32 & ((1 << bits) - 1);
             word >>= bits;
@@ -152,7 +145,22 @@ pub(crate) fn most(bits: u32) -> f64 {
     f64::from((1 << bits) - 1)
 }
 
-pub(crate) fn checksum(word: u128, key: u64, time: u64) -> u128 {
+/// Returns the record that holds the fields in `word` and their checksum.
+pub(crate) fn seal(word: u128, key: u64, time: u64) -> [u8; RECORD] {
+    let record = word << CHECK_BITS | checksum(word, key, time);
+    std::array::from_fn(|at| record.to_le_bytes()[at])
+}
+
+/// Returns the fields of a record; `None` if it was never written or its checksum is wrong.
+pub(crate) fn unseal(record: &[u8; RECORD], key: u64, time: u64) -> Option<u128> {
+    let mut bytes = [0; 16];
+    bytes[..RECORD].copy_from_slice(record);
+    let record = u128::from_le_bytes(bytes);
+    let word = record >> CHECK_BITS;
+    (record != 0 && word << CHECK_BITS | checksum(word, key, time) == record).then_some(word)
+}
+
+fn checksum(word: u128, key: u64, time: u64) -> u128 {
     let mut bytes = [0; 32];
     bytes[..16].copy_from_slice(&word.to_le_bytes());
     bytes[16..24].copy_from_slice(&key.to_le_bytes());
