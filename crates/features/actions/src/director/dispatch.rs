@@ -121,10 +121,8 @@ impl Director {
                 // Only webhooks join orders.
                 action => action.carry_out(&events[0], &context).await,
             };
-            let error = result.as_ref().err();
-            let error = error.filter(|error| error.kind != FailureKind::Partial);
+            let error = why_undelivered(&result);
             for event in &events {
-                let error = error.map(DeliveryError::without_quote);
                 recorder.result(&event.subject(), event.action, error);
             }
             result
@@ -192,11 +190,7 @@ impl Director {
         if let Some(pace) = webhook(runner).and_then(|hook| self.paces.get_mut(&hook.receiver())) {
             pace.finish(outcome, now);
         }
-        let failure = result
-            .as_ref()
-            .err()
-            .filter(|error| error.kind != FailureKind::Partial);
-        runner.undelivered = failure.map(|error| error.without_quote().to_owned());
+        runner.undelivered = why_undelivered(result).map(str::to_owned);
         runner.last_host = subjects[0].target().target.clone();
         let fates = runner.finish(subjects, outcome, jitter, now);
         for (subject, fate) in subjects.iter().zip(fates) {
@@ -238,4 +232,10 @@ fn log(runner: &mut RuleRunner, subject: &Subject, fate: OrderFate, error: Optio
         (_, Some(_)) => {}
         (_, None) => runner.last_error = None,
     }
+}
+
+/// Returns why a delivery reached nobody; `None` if it reached at least one receiver.
+fn why_undelivered(result: &Result<AdminState, DeliveryError>) -> Option<&str> {
+    let error = result.as_ref().err()?;
+    (error.kind != FailureKind::Partial).then(|| error.without_quote())
 }
