@@ -8,13 +8,13 @@ use std::{future::pending, sync::Arc};
 use futures_util::future::BoxFuture;
 use heartprobe_fleet::ServiceId;
 use heartprobe_live::{
-    agent_restarts::{AgentRestart, AgentRestarts, RestartStep},
+    agent_restarts::{AgentRestart, AgentRestarts},
     check_failures::NoteFeed,
     maintenance::Maintenance,
     snapshot::Live,
 };
 use heartprobe_time::Moment;
-use heartprobe_verdicts::check_failure::CheckFailure;
+use heartprobe_verdicts::{agent_note::RestartPhase, check_failure::CheckFailure};
 use serde::{Deserialize, Serialize};
 
 use crate::topic::{Announcer, Topic, TopicMessage, carry};
@@ -50,8 +50,8 @@ struct CarriedRestart {
 impl From<AgentRestart> for CarriedRestart {
     fn from(restart: AgentRestart) -> Self {
         Self {
-            has_succeeded: (restart.step != RestartStep::Started)
-                .then_some(restart.step == RestartStep::Succeeded),
+            has_succeeded: (restart.step != RestartPhase::Started)
+                .then_some(restart.step == RestartPhase::Succeeded),
             service: restart.service,
             number: restart.number,
             time: restart.time,
@@ -67,9 +67,9 @@ impl CarriedRestart {
             number: self.number,
             time: (self.time).saturating_sub_signed(clock_offset.saturating_mul(1_000)),
             step: match self.has_succeeded {
-                None => RestartStep::Started,
-                Some(true) => RestartStep::Succeeded,
-                Some(false) => RestartStep::Failed,
+                None => RestartPhase::Started,
+                Some(true) => RestartPhase::Succeeded,
+                Some(false) => RestartPhase::Failed,
             },
         }
     }
@@ -192,9 +192,9 @@ mod tests {
         let [observer, peer] = [(); 2].map(|()| AgentNoteTopic(sample().live));
         let stream = &mut *observer.announcer(0);
         let steps = [
-            RestartStep::Started,
-            RestartStep::Succeeded,
-            RestartStep::Failed,
+            RestartPhase::Started,
+            RestartPhase::Succeeded,
+            RestartPhase::Failed,
         ];
         let restarts = steps.map(|step| AgentRestart {
             service: ServiceId {

@@ -3,21 +3,11 @@
 use std::sync::{Mutex, PoisonError};
 
 use heartprobe_fleet::ServiceId;
+use heartprobe_verdicts::agent_note::RestartPhase;
 use tokio::sync::Notify;
 
 /// How many reports may wait. Further ones are dropped, as a packet might have been.
 const MAX_WAITING: usize = 100_000;
-
-/// How far a restart has come.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RestartStep {
-    /// The agent has begun it.
-    Started,
-    /// It has run to its end. The service's checks show whether it helped.
-    Succeeded,
-    /// Its command or systemd reported an error, or it ran out of time.
-    Failed,
-}
 
 /// One step of a restart by `on_failure`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,7 +15,7 @@ pub struct AgentRestart {
     /// The restarted service.
     pub service: ServiceId,
     /// What happened.
-    pub step: RestartStep,
+    pub step: RestartPhase,
     /// When it happened, ms since the Unix epoch by the monitor's clock.
     pub time: u64,
     /// Tells the restarts of one service apart. All monitors get the same number from the agent.

@@ -10,10 +10,11 @@ use heartprobe_live::{
         log::ActionLog,
         record::{ActionMethod, ActionRecord, ActionStep},
     },
-    agent_restarts::{AgentRestart, RestartStep},
+    agent_restarts::AgentRestart,
     events::Subject,
 };
 use heartprobe_os::clock;
+use heartprobe_verdicts::agent_note::RestartPhase;
 use probe_common::siphash::identity;
 
 use crate::{Action, ActionEvent, ActionPhase, ActionRule, kinds::rule_targets::RuleTargets};
@@ -134,9 +135,9 @@ const fn step_of(phase: ActionPhase) -> ActionStep {
 /// Returns the record of an agent's report. Every monitor that hears the report gives it this id.
 pub fn of_agent(restart: AgentRestart) -> ActionRecord {
     let (step, word) = match restart.step {
-        RestartStep::Started => (ActionStep::Started, "start"),
-        RestartStep::Succeeded => (ActionStep::Ended, "end"),
-        RestartStep::Failed => (ActionStep::Failed, "failure"),
+        RestartPhase::Started => (ActionStep::Started, "start"),
+        RestartPhase::Succeeded => (ActionStep::Ended, "end"),
+        RestartPhase::Failed => (ActionStep::Failed, "failure"),
     };
     let service = restart.service.service.to_string();
     ActionRecord {

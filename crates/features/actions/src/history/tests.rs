@@ -7,10 +7,11 @@ use heartprobe_cluster::topic::TopicMessage;
 use heartprobe_fleet::{ServiceId, TargetId};
 use heartprobe_live::{
     actions::record::ActionStep::{self, Ended, Failed, Repeated, Started},
-    agent_restarts::{AgentRestart, RestartStep},
+    agent_restarts::AgentRestart,
     events::Subject,
     maintenance::Maintenance,
 };
+use heartprobe_verdicts::agent_note::RestartPhase;
 
 use super::{recorder::RuleRecorder, *};
 use crate::{
@@ -114,7 +115,7 @@ fn restart(number: u64, time: u64) -> ActionRecord {
             target: host(),
             service: "app".into(),
         },
-        step: RestartStep::Started,
+        step: RestartPhase::Started,
         time,
         number,
     })

@@ -6,14 +6,14 @@ use std::{collections::HashMap, sync::Arc};
 
 use heartprobe_fleet::Fleet;
 use heartprobe_live::{
-    agent_restarts::{AgentRestart, AgentRestarts, RestartStep},
+    agent_restarts::{AgentRestart, AgentRestarts},
     events::Subject,
     snapshot::Live,
 };
 use heartprobe_os::clock;
 use heartprobe_time::Moment;
 use heartprobe_verdicts::{
-    agent_note::{HeardNotes, LastHeartbeat, RestartNote, RestartPhase},
+    agent_note::{HeardNotes, LastHeartbeat, RestartNote},
     cause::Cause,
     check_failure::CheckFailure,
     verdict::State,
@@ -110,11 +110,7 @@ impl Publisher {
         };
         let restart = AgentRestart {
             service,
-            step: match note.phase {
-                RestartPhase::Started => RestartStep::Started,
-                RestartPhase::Succeeded => RestartStep::Succeeded,
-                RestartPhase::Failed => RestartStep::Failed,
-            },
+            step: note.phase,
             time: clock::unix_millis().saturating_sub(note.age.into()),
             number: note.number,
         };

@@ -1,6 +1,6 @@
 //! The reasons of failed checks in events and readings.
 
-use heartprobe_live::agent_restarts::{AgentRestarts, RestartStep};
+use heartprobe_live::agent_restarts::AgentRestarts;
 use heartprobe_verdicts::{
     agent_note::{AgentNote, RestartNote, RestartPhase},
     check_failure::{CheckFailure, CheckFailureKind},
@@ -148,6 +148,6 @@ fn repeated_note_of_a_restart_is_queued_once() {
         .collect();
     assert_eq!(
         queued,
-        [RestartStep::Started, RestartStep::Failed].map(|step| ("app", 7, step))
+        [RestartPhase::Started, RestartPhase::Failed].map(|step| ("app", 7, step))
     );
 }
