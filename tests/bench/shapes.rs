@@ -138,46 +138,46 @@ type Figure = (&'static str, fn(&Costs) -> f64, fn(f64) -> String, f64);
 const FIGURES: [Figure; 10] = [
     (
         "CPU time until all hosts are up",
-        |own| own.start,
+        |cost| cost.start,
         time,
         0.05,
     ),
-    ("time until all verdicts", |own| own.verdicts, time, 0.0),
+    ("time until all verdicts", |cost| cost.verdicts, time, 0.0),
     (
         "CPU time meanwhile, of the probers",
-        |own| own.probers,
+        |cost| cost.probers,
         time,
         0.05,
     ),
     (
         "CPU time meanwhile, of the rest",
-        |own| own.others,
+        |cost| cost.others,
         time,
         0.05,
     ),
     (
         "CPU afterwards, without the probers",
-        |own| own.calm.total,
+        |cost| cost.calm.total,
         percent,
         0.005,
     ),
     (
         "CPU time of the replacements",
-        |own| own.replacements,
+        |cost| cost.replacements,
         time,
         0.05,
     ),
-    ("CPU time of a scrape", |own| own.scrape, time, 0.05),
-    ("CPU time of a report", |own| own.report, time, 0.05),
-    ("resident memory", |own| own.memory, megabytes, 0.0),
-    ("peak memory", |own| own.peak_memory, megabytes, 0.0),
+    ("CPU time of a scrape", |cost| cost.scrape, time, 0.05),
+    ("CPU time of a report", |cost| cost.report, time, 0.05),
+    ("resident memory", |cost| cost.memory, megabytes, 0.0),
+    ("peak memory", |cost| cost.peak_memory, megabytes, 0.0),
 ];
 
 /// Returns the tables that the value of `--shapes` selects.
 pub fn select(names: &str) -> Result<Vec<String>, String> {
     let known: Vec<_> = DIMENSIONS
         .iter()
-        .map(|own| own.name)
+        .map(|dimension| dimension.name)
         .chain([LIMIT, LASTING])
         .collect();
     match names.split(',').find(|name| !known.contains(name)) {
@@ -192,7 +192,7 @@ pub fn select(names: &str) -> Result<Vec<String>, String> {
 /// Measures and prints the selected tables.
 pub fn run(plan: &Plan) {
     let hosts = plan.largest(HOSTS).max(1_000);
-    let has = |name: &str| plan.shapes.is_empty() || plan.shapes.iter().any(|own| own == name);
+    let has = |name: &str| plan.shapes.is_empty() || plan.shapes.iter().any(|shape| shape == name);
     thread::scope(|scope| {
         // These monitors mostly wait, so they run beside the others.
         let lasting = (has(LASTING) && !plan.is_quick).then(|| {
@@ -200,7 +200,7 @@ pub fn run(plan: &Plan) {
             thread::sleep(lasting::UNTIL_CALM);
             lasting
         });
-        for dimension in DIMENSIONS.iter().filter(|own| has(own.name)) {
+        for dimension in DIMENSIONS.iter().filter(|dimension| has(dimension.name)) {
             compare(dimension, hosts);
         }
         if let Some(lasting) = lasting {
@@ -237,7 +237,7 @@ fn compare(dimension: &Dimension, hosts: u32) {
             table.add_row([name.into(), format(low), format(high), digits(growth)]);
         }
     }
-    let [low, high] = costs.each_ref().map(|own| own.calm.busiest());
+    let [low, high] = costs.each_ref().map(|cost| cost.calm.busiest());
     table.add_row(["busiest other thread afterwards", &low, &high, ""]);
     let mut aims = Aims(vec![at_most(
         "steepest growth",

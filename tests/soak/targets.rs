@@ -96,7 +96,7 @@ impl Targets {
         match group {
             "named" => self
                 .names()
-                .position(|(own, _)| own == name)
+                .position(|(known, _)| known == name)
                 .map(|place| self.mortals() + place),
             "agents" => Some(self.agent(name.strip_prefix("agent-")?.parse().ok()?)),
             _ => Self::found(name),

@@ -106,10 +106,10 @@ impl DelayLine {
     ) -> Self {
         let (tap, log) = (Frames::open_both_ways(fleet), Arc::<Mutex<Log>>::default());
         let (planned, replies) = mpsc::channel();
-        let own = log.clone();
+        let thread_log = log.clone();
         let receiver = Worker::repeat(move || {
             if let Some(frame) = tap.receive(NAP)
-                && let Some(reply) = locked(&own).add(&frame, &key, &mut link)
+                && let Some(reply) = locked(&thread_log).add(&frame, &key, &mut link)
             {
                 let _ = planned.send(reply);
             }

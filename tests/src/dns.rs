@@ -50,10 +50,10 @@ impl Dns {
             .set_read_timeout(Some(NAP))
             .expect("it is longer than nothing");
         let shared = Arc::<Shared>::default();
-        let own = shared.clone();
+        let thread_shared = shared.clone();
         let dns = Self {
             shared,
-            _worker: Worker::repeat(move || serve(&socket, &own)),
+            _worker: Worker::repeat(move || serve(&socket, &thread_shared)),
             etc: folder(),
         };
         dns.write("resolv.conf", "nameserver 127.0.0.1\n");

@@ -93,10 +93,10 @@ impl EchoHosts {
             replies: Mutex::new(Box::new(replies)),
             requests: Mutex::default(),
         });
-        let own = shared.clone();
+        let thread_shared = shared.clone();
         Self {
             shared,
-            _worker: Worker::repeat(move || own.serve(&socket)),
+            _worker: Worker::repeat(move || thread_shared.serve(&socket)),
         }
     }
 

@@ -29,11 +29,11 @@ impl ListServer {
         let listener = namespace.enter(|| TcpListener::bind("127.0.0.1:9080"));
         let listener = listener.expect("the port is free");
         let server = Self::default();
-        let own = server.clone();
+        let thread_server = server.clone();
         thread::spawn(move || {
             for mut stream in listener.incoming().flatten() {
                 let _ = stream.read(&mut [0; 1024]);
-                let mut served = own.lock();
+                let mut served = thread_server.lock();
                 let Some(list) = &served.list else {
                     served.hanging.push(stream);
                     continue;

@@ -60,10 +60,10 @@ impl Host {
             behaviour: Mutex::new(answer()),
             pings: AtomicU64::new(0),
         });
-        let own = shared.clone();
+        let thread_shared = shared.clone();
         // Strangers' sockets are opened when a behaviour first needs them: the thread has to be born in the namespace.
         let mut waiting = Vec::new();
-        let turn = move || own.serve(at, key, &mut sockets, &mut waiting);
+        let turn = move || thread_shared.serve(at, key, &mut sockets, &mut waiting);
         Self {
             shared,
             _worker: namespace.enter(|| Worker::repeat(turn)),

@@ -151,10 +151,10 @@ impl Service {
             acks: AtomicU64::new(0),
             wrong: AtomicU64::new(0),
         });
-        let (own, mut due) = (shared.clone(), Instant::now());
+        let (thread_shared, mut due) = (shared.clone(), Instant::now());
         Sender {
             shared,
-            _worker: Worker::repeat(move || own.serve(&mut due)),
+            _worker: Worker::repeat(move || thread_shared.serve(&mut due)),
         }
     }
 }

@@ -195,10 +195,10 @@ impl Shop {
     pub fn count_requests(&mut self) -> Vec<RequestCount> {
         thread::scope(|scope| {
             let loads = self.loads.drain(..);
-            let counts: Vec<_> = loads.map(|own| scope.spawn(|| own.finish())).collect();
+            let counts: Vec<_> = loads.map(|load| scope.spawn(|| load.finish())).collect();
             counts
                 .into_iter()
-                .map(|own| own.join().expect("counting does not panic"))
+                .map(|thread| thread.join().expect("counting does not panic"))
                 .collect()
         })
     }

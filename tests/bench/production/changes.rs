@@ -100,8 +100,8 @@ fn aftermath(
     };
     let incidents = setup.daemon.json("incidents");
     let mut incidents = incidents["incidents"].as_array().into_iter().flatten();
-    let is_open = incidents.any(|own| {
-        own["summary"]
+    let is_open = incidents.any(|incident| {
+        incident["summary"]
             .as_str()
             .is_some_and(|text| text.starts_with(SITE))
     });

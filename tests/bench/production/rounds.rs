@@ -92,9 +92,12 @@ pub fn print_cost(rounds: &[Round]) {
             1.5,
         ),
     ] {
-        let aim = |when: &str, own: f64| {
-            let what = format!("CPU per ping {when} ({}), relative to that loop", time(own));
-            at_most(&what, own / bare, limit, digits)
+        let aim = |when: &str, cost: f64| {
+            let what = format!(
+                "CPU per ping {when} ({}), relative to that loop",
+                time(cost)
+            );
+            at_most(&what, cost / bare, limit, digits)
         };
         let aims = Aims(vec![
             aim("before the outage", best(|round| round.per_ping[0])),

@@ -87,7 +87,7 @@ fn returned_leader_sends_nothing_stale_and_lists_what_it_missed() {
     // Until its own incident has ended, the returned monitor shows the time at which it saw the recovery itself.
     let has_caught_up = || {
         let [own, theirs] = [returned, stayed].map(outages);
-        let has = |outage: &[Value; 3]| own.iter().any(|own| own[..2] == outage[..2]);
+        let has = |outage: &[Value; 3]| own.iter().any(|known| known[..2] == outage[..2]);
         let recovery = |target: &str| {
             let scope = format!("target=test/{target}");
             own.iter().find(|outage| outage[1] == scope)?[2].as_str()

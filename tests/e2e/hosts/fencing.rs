@@ -84,7 +84,8 @@ impl<'net> Standby<'net> {
             "  mode: standby\ngroups: [{{name: db, pings: off, session_timeout: {session:?}, \
              services: [agent], targets: [{HOST}]}}]\n"
         );
-        let start = |own| cluster.start_by(heartprobe(), own, &configure(own, &addresses, &rest));
+        let start =
+            |number| cluster.start_by(heartprobe(), number, &configure(number, &addresses, &rest));
         let monitors: Vec<_> = (0..3).map(start).collect();
         let config = format!(
             "{{host: {HOST}, monitors: {addresses:?}, beat_interval: 500ms, socket: agent.sock}}"
@@ -102,7 +103,11 @@ impl<'net> Standby<'net> {
             });
         }
         let leader = poll(RUN, || {
-            let shard = |own: &usize| monitors[*own].scrape().sum("heartprobe_share_targets", &[]);
+            let shard = |number: &usize| {
+                monitors[*number]
+                    .scrape()
+                    .sum("heartprobe_share_targets", &[])
+            };
             let observers: Vec<_> = (0..3).filter(|number| shard(number) > 0).collect();
             (observers.len() == 1).then(|| observers[0])
         });

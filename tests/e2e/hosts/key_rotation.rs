@@ -98,8 +98,8 @@ groups: [{{name: web, services: [agent, app], {settings}, targets: [{targets}]}}
         pager.until(&["start critical", "not signed with"]);
 
         daemon.reload(&config(&format!("{HOST}, {SILENT}")));
-        daemon.until("another host is dead", RUN, |own| {
-            own.state(SILENT) == Some(State::Dead)
+        daemon.until("another host is dead", RUN, |scrape| {
+            scrape.state(SILENT) == Some(State::Dead)
         });
         for (host, mentions) in [(HOST, 1), (SILENT, 0)] {
             let cause = daemon.json(&format!("targets/web/{host}"))["cause"].to_string();

@@ -118,7 +118,9 @@ struct Frozen(Vec<i32>);
 
 impl Frozen {
     fn new(daemon: &Daemon<'_>, name: &str) -> Self {
-        let named = threads(daemon).into_iter().filter(|(_, own)| own == name);
+        let named = threads(daemon)
+            .into_iter()
+            .filter(|(_, thread_name)| thread_name == name);
         let ids: Vec<_> = named.map(|(id, _)| id).collect();
         assert!(!ids.is_empty(), "no thread {name}");
         for &id in &ids {

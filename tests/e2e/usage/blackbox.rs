@@ -255,12 +255,12 @@ fn imported_modules_give_the_results_of_blackbox_exporter() {
         PAIRS.iter().zip(of_exporter).enumerate()
     {
         let mut all = targets["targets"].as_array().unwrap().iter();
-        let own = all.find(|own| own["target"] == format!("pair-{number}"));
-        let agrees = own.is_some_and(|own| (own["state"] == "up") == is_up);
+        let listed = all.find(|listed| listed["target"] == format!("pair-{number}"));
+        let agrees = listed.is_some_and(|listed| (listed["state"] == "up") == is_up);
         let is_right = match expected {
             Up => agrees && is_up,
             Down(cause) => {
-                agrees && !is_up && own.unwrap()["cause"].as_str().unwrap().contains(cause)
+                agrees && !is_up && listed.unwrap()["cause"].as_str().unwrap().contains(cause)
             }
             Explained(why) => {
                 !agrees
@@ -272,7 +272,7 @@ fn imported_modules_give_the_results_of_blackbox_exporter() {
         if !is_right {
             writeln!(
                 wrong,
-                "{module} {target} {host}: probe_success is {is_up}: {own:?}"
+                "{module} {target} {host}: probe_success is {is_up}: {listed:?}"
             )
             .unwrap();
         }

@@ -72,12 +72,12 @@ impl Balancer {
     fn haproxy(self, plan: &ShopPlan) -> String {
         let mut backend = plan.without_other_hosts(&guide::block("services", "backend web"));
         if self != Self::Haproxy {
-            let own = backend.lines().filter(|line| {
+            let lines = backend.lines().filter(|line| {
                 ["agent-check", "expect", "backup"]
                     .iter()
                     .all(|word| !line.contains(word))
             });
-            backend = own
+            backend = lines
                 .collect::<Vec<_>>()
                 .join("\n")
                 .replace("OPTIONS /", "GET /health")

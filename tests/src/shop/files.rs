@@ -76,21 +76,25 @@ curl -sS --noproxy '*' --connect-timeout 5 --data-binary "$script" $host:{MANAGE
 
     /// Replaces the system's folders in a text by this one.
     pub fn relocate(&self, text: &str) -> String {
-        let own = self.0.path().to_string_lossy();
-        text.replace("/usr/local/bin", &own)
-            .replace("/var/lib/heartprobe", &own)
+        let folder = self.0.path().to_string_lossy();
+        text.replace("/usr/local/bin", &folder)
+            .replace("/var/lib/heartprobe", &folder)
     }
 
     /// Returns a command that finds the stand-ins, and the hosts by their names.
     pub fn command(&self, program: &str) -> Command {
-        let (mut command, own) = (Command::new(program), self.0.path());
-        let path = format!("{}:{}", own.display(), env::var("PATH").unwrap_or_default());
+        let (mut command, folder) = (Command::new(program), self.0.path());
+        let path = format!(
+            "{}:{}",
+            folder.display(),
+            env::var("PATH").unwrap_or_default()
+        );
         command
             .env("PATH", path)
-            .env("CURL_HOME", own)
+            .env("CURL_HOME", folder)
             // Nothing listens there, so a script fails if it uses the proxy.
             .env("ALL_PROXY", "http://127.0.0.1:9")
-            .current_dir(own);
+            .current_dir(folder);
         command
     }
 }

@@ -72,8 +72,8 @@ impl TestCase {
 
     /// Returns whether the name of the test or its program contains one of `names`.
     pub fn matches(&self, names: &[impl AsRef<str>]) -> bool {
-        let own = self.to_string();
-        names.iter().any(|name| own.contains(name.as_ref()))
+        let full_name = self.to_string();
+        names.iter().any(|name| full_name.contains(name.as_ref()))
     }
 
     pub fn is_e2e(&self) -> bool {

@@ -15,7 +15,7 @@ impl PublicCopy {
     /// Copies the daemon and the agent beside it, unless every user can run them where they are.
     pub fn of(daemon: &Path) -> Result<Option<Self>> {
         let is_public =
-            |path| fs::metadata(path).is_ok_and(|own| own.permissions().mode() & 1 == 1);
+            |path| fs::metadata(path).is_ok_and(|metadata| metadata.permissions().mode() & 1 == 1);
         if daemon.ancestors().all(is_public) {
             return Ok(None);
         }

@@ -117,8 +117,8 @@ mod tests {
     fn only_valid_changes_replace_the_value() {
         let folder = tempfile::tempdir().unwrap();
         let (file, value) = (folder.path().join("number"), Followed::fixed(1_u8));
-        let own = file.clone();
-        let read = move || Ok(fs::read_to_string(&own)?.parse()?);
+        let followed_file = file.clone();
+        let read = move || Ok(fs::read_to_string(&followed_file)?.parse()?);
         let mut poll = poller(Arc::downgrade(&value.0), vec![file.clone()], read);
         for (text, expected) in [("2", 2), ("half-written", 2), ("3", 3)] {
             fs::write(&file, text).unwrap();

@@ -132,7 +132,7 @@ pub fn spawn(
 ) -> io::Result<Thread> {
     let registration = Registration::new(name, duty);
     threads::spawn(name, move || {
-        let _ = OWN.with(|own| own.set(registration.0.clone()));
+        let _ = OWN.with(|slot| slot.set(registration.0.clone()));
         run();
         drop(registration);
     })
@@ -147,8 +147,8 @@ pub fn progress() {
 
 /// Announces that the calling thread will sleep, at most until `moment`.
 pub fn idle_until(moment: Moment) {
-    OWN.with(|own| {
-        if let Some(pulse) = own.get() {
+    OWN.with(|slot| {
+        if let Some(pulse) = slot.get() {
             pulse.beat(moment);
         }
     });

@@ -62,13 +62,13 @@ impl SavedFile {
         parse: fn(Vec<u8>) -> Result<T, ReadError>,
     ) -> Option<T> {
         let path = folder.join(self.name);
-        let own = path.clone();
+        let owned_path = path.clone();
         let read = disk::with_timeout(move || {
             let parsed = self
-                .load(&own)
+                .load(&owned_path)
                 .and_then(|content| content.map(parse).transpose());
             if parsed.is_err() {
-                let _ = files::set_aside(&own);
+                let _ = files::set_aside(&owned_path);
             }
             Ok(parsed)
         });

@@ -25,8 +25,8 @@ pub struct FolderInUse {
 
 /// Locks the monitor's folder until this process ends, however it ends. Where nothing can be written, nothing is locked.
 pub async fn lock_folder(folder: &Path) -> Result<(), FolderInUse> {
-    let own = folder.to_owned();
-    match disk::with_timeout(move || lock(&own)).await {
+    let owned_folder = folder.to_owned();
+    match disk::with_timeout(move || lock(&owned_folder)).await {
         Ok(Some(process)) => Err(FolderInUse {
             process,
             folder: folder.to_owned(),

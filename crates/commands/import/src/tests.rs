@@ -170,11 +170,11 @@ proptest! {
         ), 1..8),
     ) {
         let sets = |listed: bool| {
-            let own = targets.iter().filter(|target| target.3 == listed);
+            let matching = targets.iter().filter(|target| target.3 == listed);
             let set = |&(number, module, vhost, _): &(usize, &str, &str, bool)| {
                 json!({"targets": [address(number)], "labels": {"__param_module": module, "vhost": vhost}})
             };
-            json!(own.map(set).collect::<Vec<_>>()).to_string()
+            json!(matching.map(set).collect::<Vec<_>>()).to_string()
         };
         let keys = format!("params: {{{params}}}\n    static_configs: {}\n    file_sd_configs: [{{files: [targets.json]}}]", sets(false));
         let imported = import_blackbox(&blackbox_job(&keys), &sets(true));

@@ -357,7 +357,10 @@ impl Orders {
             result => result,
         };
         let waiting = &mut scheduled.orders.waiting;
-        let is_open_page = may_page && waiting.iter().all(|own| own.action == ActionPhase::Start);
+        let is_open_page = may_page
+            && waiting
+                .iter()
+                .all(|order| order.action == ActionPhase::Start);
         let is_outdated = std::mem::take(&mut scheduled.is_obsolete)
             || waiting.len() > self.depth
             || !self.delivers_all && waiting.len() > 1 && waiting[0].action == ActionPhase::Start;
@@ -439,14 +442,14 @@ impl Orders {
     pub fn is_queued(&self, subject: &Subject) -> bool {
         self.all
             .get(subject)
-            .is_some_and(|own| !own.is_running && !own.orders.waiting.is_empty())
+            .is_some_and(|queue| !queue.is_running && !queue.orders.waiting.is_empty())
     }
 
     /// Returns whether any receiver has accepted the start for a subject.
     pub fn is_accepted(&self, subject: &Subject) -> bool {
         self.all
             .get(subject)
-            .is_some_and(|own| own.orders.accepted_by.is_none_or(ReceiverId::is_real))
+            .is_some_and(|queue| queue.orders.accepted_by.is_none_or(ReceiverId::is_real))
     }
 
     /// Drops the waiting starts of a subject if they `are_needless`. A running one is not retried.
@@ -455,13 +458,13 @@ impl Orders {
         subject: &Subject,
         are_needless: impl Fn(&TargetOrders) -> bool,
     ) {
-        if let Some(own) = self
+        if let Some(queue) = self
             .all
             .get_mut(subject)
-            .filter(|own| are_needless(&own.orders))
+            .filter(|queue| are_needless(&queue.orders))
         {
-            own.orders.waiting.truncate(own.is_running.into());
-            own.is_obsolete |= own.is_running;
+            queue.orders.waiting.truncate(queue.is_running.into());
+            queue.is_obsolete |= queue.is_running;
         }
     }
 

@@ -119,10 +119,10 @@ impl Extension for Hooks {
             clock::unix_millis(),
         );
         for state in Urgency::ALL.into_iter().filter(|_| !list.is_empty()) {
-            let own = list
+            let in_state = list
                 .iter()
                 .filter(|served| settings.urgency(&served.certificate, time) == state);
-            text.sample(NAME, [("state", state.name())], own.count() as u64)?;
+            text.sample(NAME, [("state", state.name())], in_state.count() as u64)?;
         }
         Ok(())
     }

@@ -80,9 +80,9 @@ impl Saver {
         if is_saved && !self.log.is_failing() || Arc::strong_count(&self.log) > 1 {
             return;
         }
-        let (folder, log, own) = (self.folder.clone(), self.log.clone(), list.clone());
+        let (folder, log, owned_list) = (self.folder.clone(), self.log.clone(), list.clone());
         let started = threads::start(move || {
-            let certificates = own
+            let certificates = owned_list
                 .iter()
                 .map(saved_part)
                 .map(|(certificate, targets)| (certificate.clone(), targets.to_vec()));

@@ -86,7 +86,7 @@ impl Job {
             !fleet.is_same_host(named[0], other)
                 || fleet
                     .target(other)
-                    .is_some_and(|own| fleet.plain_name(own).is_some())
+                    .is_some_and(|target| fleet.plain_name(target).is_some())
         })
     }
 

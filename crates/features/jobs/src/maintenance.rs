@@ -26,8 +26,8 @@ impl JobSelector {
         let names_jobs =
             |one: &selector::Condition<'_>| one.name == NAME_LABEL && one.operator.starts_with('=');
         // A copy would share its limit of work with the original.
-        let own = || LabelMatchers::try_from(text.clone()).ok().map(Self);
-        conditions.iter().any(names_jobs).then(own).flatten()
+        let compile = || LabelMatchers::try_from(text.clone()).ok().map(Self);
+        conditions.iter().any(names_jobs).then(compile).flatten()
     }
 
     fn of_window(window: &MaintenanceWindow) -> Option<Self> {

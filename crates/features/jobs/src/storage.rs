@@ -223,10 +223,10 @@ pub(super) async fn keep(board: Arc<JobBoard>, folder: PathBuf) {
             continue;
         }
         tried = Instant::now();
-        let (own, files) = (board.clone(), files.clone());
+        let (owned_board, files) = (board.clone(), files.clone());
         let write = move || {
             let mut files = files.lock().unwrap_or_else(PoisonError::into_inner);
-            files.save(&own, false)
+            files.save(&owned_board, false)
         };
         let written = disk::in_background(Box::new(write)).await;
         board.saves.finish(version, written.is_ok());

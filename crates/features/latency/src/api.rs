@@ -174,7 +174,10 @@ async fn get_latency(
             .map(|series| series.name().to_owned()),
         missing: subject.missing.clone(),
         shard: subject.shard,
-        requests: subject.series.iter().any(|own| board.has_requests(own)),
+        requests: subject
+            .series
+            .iter()
+            .any(|series| board.has_requests(series)),
         observers: shard::observers(&shared, subject.elsewhere.as_ref()).await,
         damage: None,
         notices: Vec::new(),

@@ -29,7 +29,7 @@ impl OneWay {
         let to = evidence.hosts[host].zone;
         for (from, arrival) in arrivals {
             let side = match suspect {
-                Suspect::Host(own) => (own == host).then_some(1),
+                Suspect::Host(suspect) => (suspect == host).then_some(1),
                 Suspect::Pair(..) | Suspect::Uplink(_) => {
                     suspect.side(&evidence.zones, [*from, to])
                 }

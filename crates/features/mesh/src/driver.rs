@@ -194,11 +194,11 @@ impl MeshDriver {
         }
         let (now, time) = (clock::monotonic(), clock::unix_millis());
         let incidents = board.current();
-        let own = incidents
+        let of_incidents = incidents
             .open
             .iter()
             .filter_map(|open| WatchedPath::of(&open.headline, open.measurement, time));
-        let mut watched: Vec<_> = own.collect();
+        let mut watched: Vec<_> = of_incidents.collect();
         // The scope that another monitor has named takes precedence, so that all name the same.
         let unknown = board
             .peers(now)

@@ -289,8 +289,8 @@ impl Zones {
 
     /// Returns the labels that name a zone in a scope, sorted: its own if no other zone has it, else all.
     pub fn name(&self, zone: ZoneId) -> Vec<(String, String)> {
-        let own = &self[zone];
-        let is_alike = |other: &&Zone| other.depth == own.depth && other.value == own.value;
+        let named = &self[zone];
+        let is_alike = |other: &&Zone| other.depth == named.depth && other.value == named.value;
         let mut labels = self.labels(zone);
         if self.all.iter().filter(is_alike).count() == 1 {
             labels.drain(..labels.len().saturating_sub(1));

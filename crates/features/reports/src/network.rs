@@ -212,15 +212,19 @@ fn rows(
     let mut namesakes: HashMap<_, u32> = HashMap::new();
     for (at, (scope, coverage)) in scopes.iter().enumerate() {
         let summary = history.summaries.get(at);
-        let existed = coverage.is_expected || summary.is_none_or(|own| own.observed > 0.0);
+        let existed = coverage.is_expected || summary.is_none_or(|summary| summary.observed > 0.0);
         *namesakes.entry(scope.last()).or_default() += u32::from(existed);
     }
     recorded
         .map(|((scope, coverage), (summary, counts))| {
-            let own = scope
+            let last_label = scope
                 .last()
                 .filter(|_| !coverage.has_others && namesakes[&scope.last()] == 1);
-            let value_of = |label| own.filter(|own| own.0 == label).map(|own| own.1.to_owned());
+            let value_of = |label| {
+                last_label
+                    .filter(|last| last.0 == label)
+                    .map(|last| last.1.to_owned())
+            };
             let rtts = summary
                 .rtts
                 .map(|rtts| rtts.map(|nanos| rounded(f64::from(nanos) / 1e9)));

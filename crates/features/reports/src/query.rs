@@ -68,7 +68,10 @@ impl ReportQuery {
     pub fn label_filter(&self) -> impl Fn(&str) -> bool + use<> {
         let (by, selector) = (self.by.clone(), self.label.clone());
         move |name| {
-            by.as_deref() == Some(name) || selector.as_ref().is_some_and(|own| own.uses_label(name))
+            by.as_deref() == Some(name)
+                || selector
+                    .as_ref()
+                    .is_some_and(|matchers| matchers.uses_label(name))
         }
     }
 

@@ -78,9 +78,9 @@ impl<'a> Scopes<'a> {
         }
         let (past, mut previous) = (std::mem::take(&mut self.found), None);
         // Hosts that had no zone then may have had one under an earlier `topology`.
-        let lacked_zones = past
-            .iter()
-            .any(|(scope, own)| scope[0].0 == "group" && own.has_selected && own.is_expected);
+        let lacked_zones = past.iter().any(|(scope, coverage)| {
+            scope[0].0 == "group" && coverage.has_selected && coverage.is_expected
+        });
         for (_, target) in fleet.iter() {
             let is_selected = query.selects(fleet, target);
             // Neighbours usually share their labels.

@@ -275,7 +275,7 @@ impl Class {
         let intervals = self
             .services
             .iter()
-            .map(|own| own.policy.limits(0).interval);
+            .map(|service| service.policy.limits(0).interval);
         intervals.map(|interval| 1e9 / interval as f64).sum()
     }
 

@@ -66,7 +66,7 @@ impl Fleet {
     pub fn name_holders_with(&self, earlier: &[u64]) -> Vec<u64> {
         let mut keys = self.name_holders();
         if earlier.iter().any(|key| keys.binary_search(key).is_err()) {
-            keys = self.holders_among(|own| !self.is_incomplete(&self.group_of(own).name));
+            keys = self.holders_among(|target| !self.is_incomplete(&self.group_of(target).name));
             keys.extend(earlier);
             keys.sort_unstable();
             keys.dedup();
@@ -84,8 +84,8 @@ impl Fleet {
         let is_repeated = |target: &Target| {
             !repeated.is_empty() && repeated.binary_search(&hash(&Identity::of(target))).is_ok()
         };
-        let named = self.iter().filter(|(_, own)| {
-            own.origin == Origin::Listed && has_given_name(own) && is_wanted(own)
+        let named = self.iter().filter(|(_, target)| {
+            target.origin == Origin::Listed && has_given_name(target) && is_wanted(target)
         });
         let keys = named.filter_map(|(index, target)| {
             if self.plain_name(target).is_some() {

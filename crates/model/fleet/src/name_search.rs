@@ -37,7 +37,9 @@ impl Fleet {
         }
         let index = groups.get_or_init(|| {
             let targets = self.targets.iter().flatten();
-            Numbers::new(targets.map(|own| (own.label().with_text(key), self.class_of(own).group)))
+            Numbers::new(
+                targets.map(|target| (target.label().with_text(key), self.class_of(target).group)),
+            )
         });
         let mut groups: Vec<_> = index.get(key(name)).collect();
         groups.dedup();

@@ -96,7 +96,7 @@ impl Fleet {
             .filter_map(|&index| Some((index, self.target(index)?)));
         let first = hosts
             .clone()
-            .min_by_key(|(_, own)| holders.claim(self, own))?;
+            .min_by_key(|(_, target)| holders.claim(self, target))?;
         let second = hosts.find(|(_, other)| other.endpoint() != first.1.endpoint())?;
         let group = self.groups.get(self.class_of(first.1).group as usize)?;
         Some(AmbiguousName {

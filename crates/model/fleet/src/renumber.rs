@@ -127,9 +127,9 @@ impl Fleet {
                 let [host, other] = [target, holder].map(Target::endpoint);
                 let is_reported = share_list(index, kept)
                     && target.name.text() == holder.name.text()
-                    && [target, holder]
-                        .into_iter()
-                        .all(|own| has_given_name(own) && !fleet.class_of(own).services.is_empty());
+                    && [target, holder].into_iter().all(|named| {
+                        has_given_name(named) && !fleet.class_of(named).services.is_empty()
+                    });
                 if host != other && !is_reported {
                     let name = target.label();
                     let what = format!(

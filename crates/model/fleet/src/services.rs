@@ -160,7 +160,8 @@ impl Fleet {
     /// `old`. Numbers that only `old` uses stay free until the next time.
     pub(super) fn place_services(&mut self, old: &Self, adopted: &[Adopted]) {
         let mut services = Vec::new();
-        let share = |own: &ExpectedService| (identity(&own.name), Arc::new(own.clone()));
+        let share =
+            |service: &ExpectedService| (identity(&service.name), Arc::new(service.clone()));
         let of_class = |class: &Class| class.services.iter().map(share).collect();
         let by_class: Vec<Vec<_>> = self.classes.iter().map(of_class).collect();
         let has_any = self.classes.iter().any(|class| !class.services.is_empty());
@@ -189,7 +190,7 @@ impl Fleet {
             let guess = old.service(next).is_some_and(is_same).then_some(next);
             let search = || {
                 old.services_of(service.target)
-                    .find(|(_, own)| is_same(own))
+                    .find(|(_, earlier)| is_same(earlier))
             };
             match guess.or_else(|| Some(search()?.0)) {
                 Some(index) => {
@@ -220,7 +221,7 @@ impl Fleet {
         // Sorting takes less time and memory than a map of all identities.
         let mut all: Vec<_> = services
             .iter()
-            .map(|own| (own.identity, own.target))
+            .map(|service| (service.identity, service.target))
             .collect();
         all.sort_unstable();
         all.dedup();
@@ -349,7 +350,8 @@ impl HostLookup {
                 .map_or_else(|| identity(&target.host()), |(plain, _)| identity(plain));
             let first = names.get(&name).and_then(|&first| fleet.target(first));
             for ip in fleet.addresses_of(target) {
-                if first.is_none_or(|first| fleet.addresses_of(first).all(|own| own != ip)) {
+                if first.is_none_or(|first| fleet.addresses_of(first).all(|address| address != ip))
+                {
                     choose(located.entry((name, ip)).or_insert(index), index);
                 }
             }

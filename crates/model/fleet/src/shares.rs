@@ -187,9 +187,9 @@ mod tests {
         #[test]
         fn targets_are_observed_while_views_differ(target: u64, views: [[bool; 5]; 5], observers in 1..=3_u8) {
             let names = assignment(observers, &[0, 1, 2, 3, 4]).members;
-            let observing = views.iter().enumerate().filter(|&(own, view)| {
-                let members: Vec<usize> = (0..5).filter(|&member| member == own || view[member]).collect();
-                assignment(observers, &members).has(names[own], target)
+            let observing = views.iter().enumerate().filter(|&(monitor, view)| {
+                let members: Vec<usize> = (0..5).filter(|&member| member == monitor || view[member]).collect();
+                assignment(observers, &members).has(names[monitor], target)
             });
             prop_assert!(observing.count() >= observers.into());
         }

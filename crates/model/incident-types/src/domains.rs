@@ -102,7 +102,10 @@ impl Domains {
     /// Returns how many hosts a domain shares with each other one.
     pub(crate) fn overlaps(&self, domain: Domain) -> &HashMap<Domain, u32> {
         self.all[domain].overlaps.get_or_init(|| {
-            let runs = self.cohorts.iter().map(|own| (&*own.domains, own.hosts));
+            let runs = self
+                .cohorts
+                .iter()
+                .map(|cohort| (&*cohort.domains, cohort.hosts));
             self.overlaps_among(domain, runs)
         })
     }
@@ -240,7 +243,9 @@ impl Domains {
         match extent {
             Extent::Host(host) => vec![*host],
             Extent::Empty => Vec::new(),
-            Extent::Domains(all) => self.hosts_in(&|own| all.iter().all(|one| own.contains(one))),
+            Extent::Domains(all) => {
+                self.hosts_in(&|domains| all.iter().all(|one| domains.contains(one)))
+            }
             Extent::Labels(_) => {
                 let hosts = self.fleet.iter().map(|(host, _)| host);
                 hosts.filter(|&host| self.contains(extent, host)).collect()
@@ -329,7 +334,9 @@ impl Domains {
             let target = same[0];
             shared.retain(|label| match &*label.0 {
                 "group" => fleet.group_of(target).name == label.1,
-                _ => fleet.all_labels_of(target).any(|own| own == label),
+                _ => fleet
+                    .all_labels_of(target)
+                    .any(|candidate| candidate == label),
             });
         }
         let shared = shared

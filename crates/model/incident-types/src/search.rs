@@ -127,8 +127,8 @@ impl<'a> Search<'a> {
     fn new(domains: &'a Domains, question: &'a Question<'a>) -> Self {
         let bad = question.bad.iter().map(|&host| (host, domains.of(host)));
         let mut bad: Vec<_> = bad.collect();
-        bad.sort_unstable_by_key(|own| own.0);
-        bad.dedup_by_key(|own| own.0);
+        bad.sort_unstable_by_key(|entry| entry.0);
+        bad.dedup_by_key(|entry| entry.0);
         let mut search = Self {
             domains,
             question,
@@ -162,17 +162,19 @@ impl<'a> Search<'a> {
     }
 
     fn bad_hosts(&self) -> impl Iterator<Item = TargetIndex> {
-        self.bad.iter().map(|own| own.0)
+        self.bad.iter().map(|entry| entry.0)
     }
 
     /// Returns the domains of each bad host whose domains are `wanted`.
     fn bad_in(&self, wanted: impl Fn(&[Domain]) -> bool) -> Vec<&'a [Domain]> {
-        let domains = self.bad.iter().map(|own| own.1);
-        domains.filter(|own| wanted(own)).collect()
+        let domains = self.bad.iter().map(|entry| entry.1);
+        domains.filter(|of_host| wanted(of_host)).collect()
     }
 
     fn is_bad(&self, host: TargetIndex) -> bool {
-        self.bad.binary_search_by_key(&host, |own| own.0).is_ok()
+        self.bad
+            .binary_search_by_key(&host, |entry| entry.0)
+            .is_ok()
     }
 
     fn is_explained(&self, host: TargetIndex) -> bool {
@@ -324,7 +326,7 @@ impl<'a> Search<'a> {
 
     /// Scores a label together with each other label of its bad hosts.
     fn pairs(&mut self, anchor: Domain) -> Vec<Candidate> {
-        let mut others = self.count(&self.bad_in(|own| own.contains(&anchor)));
+        let mut others = self.count(&self.bad_in(|of_host| of_host.contains(&anchor)));
         others.retain(|&(other, bad)| bad >= MIN_BAD && other != anchor && self.is_label(other));
         if others.is_empty() {
             return Vec::new();
@@ -371,7 +373,7 @@ impl<'a> Search<'a> {
     /// Returns the few domains that are down as a whole and explain a candidate's hosts better than it does; otherwise the
     /// candidate. The greedy choice alone would blame a row for three of its five racks.
     fn split(&self, whole: Candidate) -> Vec<Candidate> {
-        let mut left = self.bad_in(|own| whole.contains(own));
+        let mut left = self.bad_in(|of_host| whole.contains(of_host));
         let mut parts: Vec<Candidate> = Vec::new();
         while whole.bad < whole.size && parts.len() < MAX_PARTS {
             let mut inside = self.count(&left);
@@ -392,7 +394,7 @@ impl<'a> Search<'a> {
                 size: self.counts[domain][1],
                 gain: whole.gain,
             });
-            left.retain(|own| !own.contains(&domain));
+            left.retain(|of_host| !of_host.contains(&domain));
             let rest = whole
                 .size
                 .saturating_sub(parts.iter().map(|part| part.size).sum())
@@ -414,8 +416,11 @@ impl<'a> Search<'a> {
 
     /// Removes the bad hosts of a candidate, their bad parents, and the bad hosts behind those.
     fn take(&mut self, candidate: Candidate) -> Option<FailedScope> {
-        let inside = self.bad.iter().filter(|(_, own)| candidate.contains(own));
-        let mut hosts: Vec<_> = inside.map(|own| own.0).collect();
+        let inside = self
+            .bad
+            .iter()
+            .filter(|(_, of_host)| candidate.contains(of_host));
+        let mut hosts: Vec<_> = inside.map(|entry| entry.0).collect();
         let (others, other_bad) = (
             self.hosts.saturating_sub(candidate.size),
             self.bad.len() - hosts.len(),
@@ -430,7 +435,7 @@ impl<'a> Search<'a> {
                 || self
                     .domains
                     .as_parent(parent)
-                    .is_some_and(|own| 2 * self.counts[own][0] >= self.counts[own][1])
+                    .is_some_and(|domain| 2 * self.counts[domain][0] >= self.counts[domain][1])
         });
         let is_cause = |parent: &TargetIndex| {
             !self.question.is_plain

@@ -44,7 +44,11 @@ impl SeverityRule {
     /// Returns whether a target is in one of its groups and has its labels.
     pub fn covers(&self, fleet: &Fleet, target: &Target) -> bool {
         let group = &*fleet.group_of(target).name;
-        let has = |label| fleet.all_labels_of(target).any(|own| own == label);
+        let has = |label| {
+            fleet
+                .all_labels_of(target)
+                .any(|candidate| candidate == label)
+        };
         (self.groups.is_empty() || self.groups.iter().any(|name| **name == *group))
             && self.labels.iter().all(has)
     }

@@ -143,8 +143,8 @@ impl LossFinder {
     ) -> Vec<Vec<TargetIndex>> {
         let threshold = threshold.into() / 100.0;
         let mut tallies = Tallies::new(domains, losing, threshold);
-        for (own, hosts) in domains.runs(excluded) {
-            tallies.exclude(own, hosts);
+        for (of_run, hosts) in domains.runs(excluded) {
+            tallies.exclude(of_run, hosts);
         }
 
         let known = std::mem::take(&mut self.known);
@@ -247,7 +247,7 @@ impl LossFinder {
         let counts = domains.tally(domains.runs(&hosts).into_iter()).into_iter();
         counts
             .filter(|&(domain, hosts)| 2 * hosts > domains.all[domain].size)
-            .map(|own| own.0)
+            .map(|entry| entry.0)
             .collect()
     }
 }
@@ -349,7 +349,9 @@ fn members_of(domains: &Domains, candidates: &[Candidate]) -> BTreeMap<Domain, V
         .iter()
         .map(|one| (one.domain, Vec::new()))
         .collect();
-    for host in domains.hosts_in(&|own| own.iter().any(|domain| members.contains_key(domain))) {
+    for host in
+        domains.hosts_in(&|of_host| of_host.iter().any(|domain| members.contains_key(domain)))
+    {
         for &domain in domains.of(host) {
             members
                 .entry(domain)

@@ -156,7 +156,8 @@ impl Register {
             let is_renamed = matches!(by, By::Mark(_) | By::Name(_));
             // Of several targets for one machine, the outage must be inherited, and not the excuse.
             if is_renamed {
-                Arc::make_mut(&mut self.0).sort_by_key(|own| (!own.has_answered, !own.is_down));
+                Arc::make_mut(&mut self.0)
+                    .sort_by_key(|entry| (!entry.has_answered, !entry.is_down));
             }
             let hash = |host| {
                 fleet.target(host).map_or(0, |target| match by {
@@ -188,7 +189,7 @@ impl Register {
                 }
                 let at = hosts
                     .partition_point(|&(hash, is_taken, _)| (hash, !is_taken) < (wanted, true));
-                let Some((_, is_taken, host)) = hosts.get_mut(at).filter(|own| own.0 == wanted)
+                let Some((_, is_taken, host)) = hosts.get_mut(at).filter(|slot| slot.0 == wanted)
                 else {
                     return true;
                 };
@@ -206,7 +207,11 @@ impl Register {
                 (entry.marks, entry.left) = (Marks::default(), clock.as_secs() as u32);
                 is_renamed
             });
-            *candidates = hosts.iter().filter(|own| !own.1).map(|own| own.2).collect();
+            *candidates = hosts
+                .iter()
+                .filter(|slot| !slot.1)
+                .map(|slot| slot.2)
+                .collect();
         }
         if self.0.capacity() > 2 * self.0.len() {
             Arc::make_mut(&mut self.0).shrink_to_fit();

@@ -50,7 +50,7 @@ impl FleetDigest {
 
     /// Returns how many targets a group has.
     pub fn targets(&self, group: &str) -> u32 {
-        self.0.get(group).map_or(0, |own| own.targets)
+        self.0.get(group).map_or(0, |digest| digest.targets)
     }
 
     /// Returns the key of a group in a shard. The empty name stands for the groups that did not fit.

@@ -88,7 +88,9 @@ impl Isolation {
     }
 
     pub fn doubts(&self, number: u32) -> bool {
-        self.silent.get(&number).is_some_and(|own| own.is_doubted)
+        self.silent
+            .get(&number)
+            .is_some_and(|silence| silence.is_doubted)
     }
 
     /// Returns whether the last scan left any host in doubt.
@@ -115,11 +117,11 @@ impl Isolation {
             self.confirmed = HashSet::new();
         }
         let mut changed = Vec::new();
-        self.silent.retain(|&number, own| {
-            let is_recent = now < own.found + UNNOTICED;
-            let is_doubted = (is_recent || own.is_doubted && keeps_doubts)
-                && contact.doubts(own.recovery_time, now);
-            if std::mem::replace(&mut own.is_doubted, is_doubted) != is_doubted {
+        self.silent.retain(|&number, silence| {
+            let is_recent = now < silence.found + UNNOTICED;
+            let is_doubted = (is_recent || silence.is_doubted && keeps_doubts)
+                && contact.doubts(silence.recovery_time, now);
+            if std::mem::replace(&mut silence.is_doubted, is_doubted) != is_doubted {
                 changed.push(number);
             }
             self.has_doubts |= is_doubted;

@@ -109,8 +109,8 @@ pub fn hear(
             let shift = offset.filter(|_| window.repeat().is_none());
             let times = [&mut window.since, &mut window.until].into_iter();
             for time in times.filter(|time| **time != MaintenanceWindow::never()) {
-                let own = (millis(*time) / 1000 - shift.unwrap_or(0)).max(0) as u64;
-                *time = UNIX_EPOCH + Duration::from_secs(own.min(LAST_SECOND));
+                let local_seconds = (millis(*time) / 1000 - shift.unwrap_or(0)).max(0) as u64;
+                *time = UNIX_EPOCH + Duration::from_secs(local_seconds.min(LAST_SECOND));
             }
             maintenance.add(window);
         }

@@ -168,16 +168,17 @@ impl ClusterWorld {
 
     /// Returns what a monitor holds of each host: where only others observe it, by their votes. `None`: it is not configured.
     pub fn verdicts(&self, monitor: usize) -> [Option<State>; HOSTS] {
-        let own = &self.monitors[monitor];
+        let simulated = &self.monitors[monitor];
         std::array::from_fn(|host| {
             let told = || {
                 let now = Moment(self.now * MS);
-                own.agreement
+                simulated
+                    .agreement
                     .opinions_elsewhere(key(host), now)
                     .verdict(self.rules)
             };
             let is_configured = self.configured[monitor][host];
-            own.verdicts[host].or_else(|| is_configured.then(told))
+            simulated.verdicts[host].or_else(|| is_configured.then(told))
         })
     }
 
@@ -285,15 +286,15 @@ impl ClusterWorld {
         let all = (0..self.monitors.len()).collect();
         let configured = self.configured[monitor];
         let now = self.now;
-        let own = &mut self.monitors[monitor];
-        let has_changed = own.agreement.share_among(all, Moment(now * MS));
-        if let Some((_, share)) = own.planned.take_if(|(ready, _)| *ready <= now) {
-            own.set_fleet(share.as_ref(), configured, now);
-            if share.as_ref() != own.agreement.wanted_share() {
+        let simulated = &mut self.monitors[monitor];
+        let has_changed = simulated.agreement.share_among(all, Moment(now * MS));
+        if let Some((_, share)) = simulated.planned.take_if(|(ready, _)| *ready <= now) {
+            simulated.set_fleet(share.as_ref(), configured, now);
+            if share.as_ref() != simulated.agreement.wanted_share() {
                 self.plan(monitor);
             }
             (0..HOSTS).for_each(|host| self.judge(monitor, host));
-        } else if has_changed && own.planned.is_none() {
+        } else if has_changed && simulated.planned.is_none() {
             self.plan(monitor);
         }
     }
@@ -314,33 +315,40 @@ impl ClusterWorld {
             } else {
                 Outcome::Missed
             };
-            let own = &mut self.monitors[monitor];
-            let before = (own.pings[host].state, own.alive[host]);
-            let mut pings = own.pings[host].after(outcome, Policy::default());
+            let simulated = &mut self.monitors[monitor];
+            let before = (simulated.pings[host].state, simulated.alive[host]);
+            let mut pings = simulated.pings[host].after(outcome, Policy::default());
             let is_witnessed = !answers && self.lives[host] && self.witnesses[monitor][host];
             if is_witnessed && pings.state == State::Dead {
                 pings.state = State::Critical;
             }
             let state = pings.state;
             let is_alive = is_witnessed && state == State::Critical;
-            (own.pings[host], own.alive[host]) = (pings, is_alive);
+            (simulated.pings[host], simulated.alive[host]) = (pings, is_alive);
             if (state, is_alive) != before {
                 let held = HeldState { state, is_alive };
                 let recovery_time = Duration::from_millis(INTERVAL + TIMEOUT);
-                own.agreement
-                    .hold_pinged(host as u32, held, recovery_time, Moment(self.now * MS));
+                simulated.agreement.hold_pinged(
+                    host as u32,
+                    held,
+                    recovery_time,
+                    Moment(self.now * MS),
+                );
             }
             self.judge(monitor, host);
         }
     }
 
     fn judge(&mut self, monitor: usize, host: usize) {
-        let own = &mut self.monitors[monitor];
-        let Some(opinions) = own.agreement.opinions(host as u32, Moment(self.now * MS)) else {
+        let simulated = &mut self.monitors[monitor];
+        let Some(opinions) = simulated
+            .agreement
+            .opinions(host as u32, Moment(self.now * MS))
+        else {
             return;
         };
         let verdict = Some(opinions.verdict(self.rules));
-        let before = std::mem::replace(&mut own.verdicts[host], verdict);
+        let before = std::mem::replace(&mut simulated.verdicts[host], verdict);
         if verdict == Some(State::Dead) && before != verdict {
             self.check_death(monitor, host);
         }

@@ -114,7 +114,7 @@ mod tests {
         };
         let with = |kind| {
             (0..all.len())
-                .filter(|&own| all[own].contains(&kind))
+                .filter(|&monitor| all[monitor].contains(&kind))
                 .collect()
         };
         Veto::among(votes, rules, was_overruled)?.overrule(with, was_overruled)

@@ -150,8 +150,11 @@ impl Overrides {
         let by_label = labels()
             .filter_map(|label| self.labels.get(label))
             .flatten();
-        let by_label = by_label
-            .filter(|(_, wanted)| wanted.iter().all(|label| labels().any(|own| own == label)));
+        let by_label = by_label.filter(|(_, wanted)| {
+            wanted
+                .iter()
+                .all(|label| labels().any(|candidate| candidate == label))
+        });
         chosen.extend(by_label.map(|(number, _)| number));
         match host {
             TargetHost::Ip(ip) => {

@@ -38,8 +38,8 @@ impl Starts {
     fn after(before: Option<Self>, now: u64) -> Self {
         Self {
             format: FILE.format,
-            count: before.map_or(1, |own| own.count.saturating_add(1)),
-            first: before.map_or(now, |own| own.first.min(now)),
+            count: before.map_or(1, |starts| starts.count.saturating_add(1)),
+            first: before.map_or(now, |starts| starts.first.min(now)),
             last: now,
         }
     }
@@ -53,7 +53,7 @@ impl Starts {
 /// Records this start. In a crash loop, stops the watchdog until this run has lasted.
 pub async fn check(metrics: Arc<MonitorMetrics>, folder: &Path) {
     let before = FILE.read(folder, |json| {
-        FILE.parse_json(&json, |own: &Starts| own.format)
+        FILE.parse_json(&json, |starts: &Starts| starts.format)
     });
     let starts = Starts::after(before.await, clock::unix_millis());
     let (file, folder) = (folder.join(FILE.name), folder.to_owned());

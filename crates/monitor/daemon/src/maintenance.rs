@@ -48,8 +48,10 @@ async fn follow(maintenance: Arc<Maintenance>, file: Arc<Path>, is_read: oneshot
     // What begins while a slow disk is read is written, too.
     let mut windows = maintenance.follow();
     maintenance.set_saved(maintenance.windows(), None);
-    let own = file.clone();
-    let (saved, may_overwrite) = threads::run(move || read(&own)).await.unwrap_or_default();
+    let owned_file = file.clone();
+    let (saved, may_overwrite) = threads::run(move || read(&owned_file))
+        .await
+        .unwrap_or_default();
     for window in saved {
         maintenance.add(window);
     }
@@ -68,13 +70,13 @@ async fn follow(maintenance: Arc<Maintenance>, file: Arc<Path>, is_read: oneshot
         if changed.is_err() {
             return;
         }
-        let (own, now) = (file.clone(), windows.borrow_and_update().clone());
+        let (saved_file, now) = (file.clone(), windows.borrow_and_update().clone());
         let current = now.clone();
         let written = threads::run(move || {
-            if needs_setting_aside && own.exists() {
-                set_aside(&own)?;
+            if needs_setting_aside && saved_file.exists() {
+                set_aside(&saved_file)?;
             }
-            write(&own, &now)
+            write(&saved_file, &now)
         });
         let written = written.await.flatten();
         failures.record(&file, &written);

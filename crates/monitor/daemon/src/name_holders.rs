@@ -51,9 +51,12 @@ pub(super) struct SavedHolders {
 impl SavedHolders {
     pub(super) async fn start(folder: &Path) -> Self {
         let saved = FILE.read(folder, |json| {
-            FILE.parse_json(&json, |own: &Saved| own.format)
+            FILE.parse_json(&json, |saved: &Saved| saved.format)
         });
-        let earlier: Arc<[u64]> = saved.await.map(|own| own.keys.into()).unwrap_or_default();
+        let earlier: Arc<[u64]> = saved
+            .await
+            .map(|saved| saved.keys.into())
+            .unwrap_or_default();
         let (fleets, changes) = watch::channel(Update::default());
         tokio::spawn(save(folder.to_owned(), earlier.clone(), changes));
         Self { earlier, fleets }

@@ -79,10 +79,11 @@ pub fn mostly_down<'a>(
     let margin = GRACE.as_millis() as u64;
     // A host that was down long before, and stayed so, says nothing about its parent.
     let all_along = time.start.saturating_sub(margin)..time.end;
-    for own in outages.filter(|own| own.gaps_within(all_along.clone()).next().is_some()) {
+    for of_host in outages.filter(|of_host| of_host.gaps_within(all_along.clone()).next().is_some())
+    {
         hosts += 1;
-        let own = own.within(time.clone());
-        changes.extend(own.flat_map(|outage| [(outage.start, 1), (outage.end, -1)]));
+        let in_period = of_host.within(time.clone());
+        changes.extend(in_period.flat_map(|outage| [(outage.start, 1), (outage.end, -1)]));
     }
     if hosts == 0 {
         return vec![time];

@@ -77,7 +77,7 @@ impl UnexplainedHosts {
                 return false;
             };
             let parent = overview.cut_off_by(host);
-            let Some(parent) = parent.and_then(|own| overview.fleet.target(own)) else {
+            let Some(parent) = parent.and_then(|parent| overview.fleet.target(parent)) else {
                 return true;
             };
             let parent = overview.fleet.id_of(parent).target;

@@ -166,7 +166,7 @@ impl Request {
         if run.is_empty() {
             return Vec::new();
         }
-        let as_good = self.ranks.iter().filter(|(_, own)| *own >= rank);
+        let as_good = self.ranks.iter().filter(|(_, run_rank)| *run_rank >= rank);
         let as_good: TimeSet = as_good.map(|(time, _)| overlap(time, &run)).collect();
         let mut parts: Vec<_> = as_good.gaps_within(run).collect();
         parts.reverse();

@@ -49,10 +49,10 @@ impl ClusterIdentity {
 
     /// Adopts `other` if it is older than the current identity.
     pub fn merge(&self, other: Identity) {
-        self.0.send_if_modified(|own| {
-            let is_older = other < *own;
+        self.0.send_if_modified(|current| {
+            let is_older = other < *current;
             if is_older {
-                *own = other;
+                *current = other;
             }
             is_older
         });

@@ -253,15 +253,15 @@ impl IncidentBoard {
     /// is still `open` here waits until the tracker ends it.
     pub fn add_missed(&self, open: &[Arc<Incident>], ended: &mut Vec<Arc<Incident>>) {
         let (current, mut missed) = (self.current(), self.missed());
-        for own in ended.iter_mut() {
-            let end = own.headline.ended.unwrap_or_default();
+        for incident in ended.iter_mut() {
+            let end = incident.headline.ended.unwrap_or_default();
             let late = Some(end.saturating_sub(LATE_END.as_millis() as u64));
-            if let Some(theirs) = missed.remove(&own.headline.id)
+            if let Some(theirs) = missed.remove(&incident.headline.id)
                 && (theirs.headline.ended < late
-                    || theirs.withdrawn > own.withdrawn
-                    || theirs.successors.len() > own.successors.len())
+                    || theirs.withdrawn > incident.withdrawn
+                    || theirs.successors.len() > incident.successors.len())
             {
-                *own = theirs;
+                *incident = theirs;
             }
         }
         let is_open = |id: &str| open.iter().any(|open| open.headline.id == id);

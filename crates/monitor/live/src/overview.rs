@@ -402,9 +402,11 @@ impl Overview<'_> {
             Some((_, flapping)) => {
                 // Votes carry only the state. The detailed cause is known only to a monitor that observes the target.
                 let own = self.own.target(&self.fleet.id_of(target));
-                let own = own.filter(|own| own.verdict.state() == verdict.state());
-                let cause =
-                    own.map_or_else(|| self.cause(index, target, verdict), |own| own.cause());
+                let own = own.filter(|reading| reading.verdict.state() == verdict.state());
+                let cause = own.map_or_else(
+                    || self.cause(index, target, verdict),
+                    |reading| reading.cause(),
+                );
                 (cause, flapping.contains(&self.fleet.key_of(target)))
             }
         };
@@ -418,7 +420,7 @@ impl Overview<'_> {
             loss: self
                 .reading(index)
                 .filter(TargetReading::is_lossy)
-                .and_then(|own| own.loss().ratio()),
+                .and_then(|reading| reading.loss().ratio()),
             maintenance: self.maintenance_of(index),
         })
     }

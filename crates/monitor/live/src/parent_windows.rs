@@ -64,7 +64,10 @@ impl CutBoard {
         }
         let has_ended = cuts.len() < before.recent.len();
         let (parents, detection) = cutting_parents(overview);
-        for parent in parents.into_iter().filter_map(|own| fleet.target(own)) {
+        for parent in parents
+            .into_iter()
+            .filter_map(|parent| fleet.target(parent))
+        {
             let key = fleet.key_of(parent);
             let cut = Cut {
                 last_seen: now,
@@ -128,7 +131,7 @@ impl ParentWindows {
         let fleet = &overview.fleet;
         let parents = fleet
             .target(host)
-            .map_or(&[][..], |own| fleet.parents(own.class));
+            .map_or(&[][..], |target| fleet.parents(target.class));
         let explains = |parent| {
             self.cuts
                 .get(&parent)
@@ -182,7 +185,8 @@ impl Tally {
         }
         self.silent.retain(|&(since, host)| {
             overview.time(since) >= began
-                && (overview.reading(host)).is_none_or(|own| !own.class.pinged || own.pongs() > 0)
+                && (overview.reading(host))
+                    .is_none_or(|reading| !reading.class.pinged || reading.pongs() > 0)
         });
         self.silent.sort_unstable();
         let mut majorities = self.silent.windows(self.others + 1);
@@ -203,7 +207,7 @@ fn cutting_parents(overview: &Overview<'_>) -> (Vec<TargetIndex>, Duration) {
     let mut by_class = vec![Tally::default(); blocked.len()];
     for (host, target) in fleet
         .iter()
-        .filter(|(_, own)| !blocked[own.class.get()].is_empty())
+        .filter(|(_, target)| !blocked[target.class.get()].is_empty())
     {
         let (tally, verdict) = (&mut by_class[target.class.get()], overview.verdict(host));
         match verdict.state() {
@@ -217,11 +221,11 @@ fn cutting_parents(overview: &Overview<'_>) -> (Vec<TargetIndex>, Duration) {
         }
     }
     let mut by_parent = BTreeMap::<_, Tally>::new();
-    for ((parents, own), class) in blocked.iter().zip(by_class).zip(&fleet.classes) {
+    for ((parents, of_class), class) in blocked.iter().zip(by_class).zip(&fleet.classes) {
         for &parent in parents {
             let tally = by_parent.entry(parent).or_default();
-            tally.silent.extend(&own.silent);
-            tally.others += own.others;
+            tally.silent.extend(&of_class.silent);
+            tally.others += of_class.others;
             let pings = u32::from(class.policy.critical_after).max(2);
             detection = detection.max(class.time_to_miss(pings));
         }
@@ -242,7 +246,7 @@ fn blockers(
 ) -> BTreeSet<TargetIndex> {
     let (fleet, mut all) = (&overview.fleet, BTreeSet::new());
     for &parent in fleet.parents(class) {
-        let Some(above) = parent.and_then(|own| Some(fleet.target(own)?.class)) else {
+        let Some(above) = parent.and_then(|parent| Some(fleet.target(parent)?.class)) else {
             return BTreeSet::new();
         };
         if !known.contains_key(&above.get()) {
@@ -250,14 +254,14 @@ fn blockers(
             known.insert(above.get(), found);
         }
         let further = &known[&above.get()];
-        if parent.is_some_and(|own| overview.verdict(own).state().is_up()) {
+        if parent.is_some_and(|parent| overview.verdict(parent).state().is_up()) {
             return further.clone();
         }
-        let own = parent.filter(|&own| is_down_as_planned(overview, own));
-        if own.is_none() && further.is_empty() {
+        let parent = parent.filter(|&parent| is_down_as_planned(overview, parent));
+        if parent.is_none() && further.is_empty() {
             return BTreeSet::new();
         }
-        all.extend(own.iter().chain(further));
+        all.extend(parent.iter().chain(further));
     }
     all
 }

@@ -102,7 +102,9 @@ impl ClusterView {
     /// Returns whether a monitor of release 0.4.0 or earlier is heard.
     pub fn has_older_peer(&self) -> bool {
         let members = self.members.borrow();
-        members.iter().any(|own| own.is_heard() && !own.confirms_up)
+        members
+            .iter()
+            .any(|member| member.is_heard() && !member.confirms_up)
     }
 
     /// Returns this monitor's part in naming incidents.

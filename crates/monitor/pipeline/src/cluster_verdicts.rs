@@ -421,7 +421,10 @@ impl ClusterVerdicts {
         // A monitor that hears no majority has nobody to ask, and shows what it sees.
         if self.joining.is_some_and(|end| now >= end)
             && self.agreement.heard(now) <= self.names.len() / 2
-            && let Some((state, cause)) = self.withheld.get(&number).filter(|own| own.0.is_up())
+            && let Some((state, cause)) = self
+                .withheld
+                .get(&number)
+                .filter(|opinion| opinion.0.is_up())
         {
             return (*state, cause.clone(), false);
         }

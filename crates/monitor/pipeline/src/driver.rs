@@ -165,7 +165,11 @@ impl Driver {
                 self.prober.set_fleet(fleet, steps);
             }
             ProberCommand::Links(links, interfaces) => {
-                if let Some(kernel) = self.engines.real().and_then(|own| own.kernel.as_mut()) {
+                if let Some(kernel) = self
+                    .engines
+                    .real()
+                    .and_then(|engines| engines.kernel.as_mut())
+                {
                     kernel.keep(&links);
                 }
                 if let Some(engines) = self.engines.real() {
@@ -220,7 +224,10 @@ impl Driver {
     fn wait(&mut self, waker: &Waker) -> io::Result<()> {
         let now = clock::monotonic();
         let mut next = self.prober.next_turn(now);
-        let beats = self.engines.real().and_then(|own| own.beats.as_ref());
+        let beats = self
+            .engines
+            .real()
+            .and_then(|engines| engines.beats.as_ref());
         if beats.is_some_and(BeatSockets::is_busy) {
             next = next.min(now + BEAT_BATCHING);
         }
@@ -229,7 +236,7 @@ impl Driver {
             .engines
             .real()
             .filter(|_| !is_nap)
-            .map(|own| own.watches());
+            .map(|engines| engines.watches());
         wait(watches.into_iter().flatten(), waker, next)
     }
 }

@@ -108,7 +108,7 @@ impl KnownDead {
         let fleet = &overview.fleet;
         let (is_up, verdict) = match fleet
             .services_of(host)
-            .find(|(_, own)| Some(&*own.name) == window.service())
+            .find(|(_, service)| Some(&*service.name) == window.service())
         {
             Some((service, _)) => {
                 let verdict = overview.service_verdict(service);
@@ -119,7 +119,7 @@ impl KnownDead {
         let Some(class) = fleet
             .target(host)
             .filter(|_| is_up)
-            .map(|own| fleet.class_of(own))
+            .map(|target| fleet.class_of(target))
         else {
             return false;
         };
@@ -138,11 +138,11 @@ fn has_worsened(overview: &Overview<'_>, host: TargetIndex, known_dead: &[&str])
     let mut others = overview
         .fleet
         .services_of(host)
-        .filter(|(_, own)| !known_dead.contains(&&*own.name));
+        .filter(|(_, service)| !known_dead.contains(&&*service.name));
     matches!(overview.verdict(host).state(), State::Dead | State::Unknown)
         || overview
             .reading(host)
-            .is_some_and(|own| own.missed() >= own.class.policy.dead_after)
+            .is_some_and(|reading| reading.missed() >= reading.class.policy.dead_after)
         || others.any(|(service, _)| overview.service_verdict(service).state() == State::Dead)
 }
 
@@ -236,7 +236,7 @@ mod tests {
         }
         let keys = fleet
             .iter()
-            .map(|(_, own)| (fleet.key_of(own), moved.key_of(own)));
+            .map(|(_, target)| (fleet.key_of(target), moved.key_of(target)));
         live.incidents
             .paging
             .store(heartprobe_incidents::PagingIndex::of_moves(keys.collect()).into());

@@ -91,21 +91,21 @@ impl ConnectionEngine {
             let is_own =
                 |target: &mut TargetIndex| match fleet.classes[rows[*target].class().get()].probe {
                     Probe::Tls => probe == Probe::Http,
-                    own => own == probe,
+                    other => other == probe,
                 };
-            let own: Vec<_> = targets.extract_if(.., is_own).collect();
+            let of_probe: Vec<_> = targets.extract_if(.., is_own).collect();
             let traffic_class = self.traffic_class;
-            let worker = if own.is_empty() {
+            let worker = if of_probe.is_empty() {
                 None
             } else {
                 self.worker(probe)
             };
             let Some(worker) = worker else {
-                unreached.extend(own);
+                unreached.extend(of_probe);
                 continue;
             };
-            let mut probes = Vec::with_capacity(own.len());
-            for target in own {
+            let mut probes = Vec::with_capacity(of_probe.len());
+            for target in of_probe {
                 let row = &rows[target];
                 let Some((address, port)) = row.address() else {
                     unreached.push(target);

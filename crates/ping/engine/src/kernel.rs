@@ -55,14 +55,14 @@ impl KernelEngine {
         mac: [u8; 6],
         cpus: Option<u32>,
     ) -> Result<(), TransmitError> {
-        let own = TransmitInterface { interface, mac };
-        if self.interfaces.contains(&own) {
+        let added = TransmitInterface { interface, mac };
+        if self.interfaces.contains(&added) {
             return Ok(());
         }
         self.close(interface);
         self.transmitter.keep_below(cpus);
         self.transmitter.test_interface(interface, mac)?;
-        self.interfaces.push(own);
+        self.interfaces.push(added);
         Ok(())
     }
 
@@ -73,16 +73,16 @@ impl KernelEngine {
 
     /// Closes interfaces that are not among these links, or do not work.
     pub fn keep(&mut self, links: &[Link]) {
-        self.interfaces.retain(|own| {
+        self.interfaces.retain(|known| {
             links
                 .iter()
-                .any(|link| link.index == own.interface && link.works)
+                .any(|link| link.index == known.interface && link.works)
         });
     }
 
     /// Stops sending by an interface.
     pub fn close(&mut self, interface: InterfaceIndex) {
-        self.interfaces.retain(|own| own.interface != interface);
+        self.interfaces.retain(|known| known.interface != interface);
     }
 
     /// Sends the next ping to each of `targets` that it reaches, and leaves the others there. If an interface no longer accepts

@@ -340,9 +340,9 @@ impl Transmitter {
         }
         let first = self.batches.as_ptr().cast::<Batch>();
         // SAFETY: the mapping contains a batch for each CPU, and `cpu` is one of them.
-        let own = unsafe { first.add(cpu as usize) };
+        let batch = unsafe { first.add(cpu as usize) };
         // SAFETY: the batch is aligned (four pages each), lives as long as `self`, and consists of atomics.
-        Ok(unsafe { &*own })
+        Ok(unsafe { &*batch })
     }
 }
 

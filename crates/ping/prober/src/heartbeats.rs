@@ -157,7 +157,11 @@ impl Heartbeats {
     #[inline]
     pub(super) fn awaits_pings(&self, target: TargetIndex, state: PingState) -> bool {
         self.hosts.get(target).is_some_and(|host| {
-            !state.is_well() || !host.services.iter().all(|&own| self.sweep.is_regular(own))
+            !state.is_well()
+                || !host
+                    .services
+                    .iter()
+                    .all(|&service| self.sweep.is_regular(service))
         })
     }
 

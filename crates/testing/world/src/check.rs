@@ -116,7 +116,7 @@ pub fn all(scenario: &Scenario, record: &Record) -> Vec<Violation> {
         // A monitor cannot end what it has forgotten.
         if !truth
             .during(start.written()..=record.length)
-            .any(|own| own.has_amnesia)
+            .any(|facts| facts.has_amnesia)
         {
             let text = format!("nothing ends \"{start}\"");
             found.push(Promise::AlertsEnd.broken(record.length, text));

@@ -59,16 +59,16 @@ impl Commands {
         [("sms", &self.sms), ("failover", &self.failover)]
             .into_iter()
             .flat_map(|(name, all)| {
-                all.iter().map(move |own| {
+                all.iter().map(move |message| {
                     let (
                         time,
                         Body {
                             action, target, to, ..
                         },
-                    ) = (clock_time(own.received), &own.body);
+                    ) = (clock_time(message.received), &message.body);
                     format!(
                         "{time} mon-{} runs {name} {action} to={to} [{target}]",
-                        own.monitor + 1
+                        message.monitor + 1
                     )
                 })
             })
@@ -90,7 +90,8 @@ impl Message {
 
     pub fn is_page(&self) -> bool {
         let notice = self.body.incident.as_ref();
-        self.is_start() && notice.is_some_and(|own| own.severity == "critical" && !own.update)
+        self.is_start()
+            && notice.is_some_and(|notice| notice.severity == "critical" && !notice.update)
     }
 
     /// Returns when the monitor wrote the message. Retries can deliver it much later.
@@ -144,7 +145,7 @@ pub fn unended(messages: &[Message]) -> Vec<&Message> {
             || notice.scope == format!("group={SPARE}") && notice.total == 0
     };
     last.into_values()
-        .filter(|own| own.is_start())
-        .filter(|own| !own.body.incident.as_ref().is_some_and(is_true))
+        .filter(|message| message.is_start())
+        .filter(|message| !message.body.incident.as_ref().is_some_and(is_true))
         .collect()
 }

@@ -161,7 +161,7 @@ impl<'a> Play<'a> {
                 backends.push(
                     self.machines
                         .iter()
-                        .fold(0, |all, own| all | own.backends()),
+                        .fold(0, |all, machine| all | machine.backends()),
                 );
             }
             self.change_world(clock::seconds());
@@ -195,8 +195,8 @@ impl<'a> Play<'a> {
     fn change_world(&mut self, now: Seconds) {
         let state = State::at(self.scenario, now);
         if state != self.world.lock().state {
-            for (machine, &own) in self.machines.iter_mut().zip(&state.monitors) {
-                machine.apply(own);
+            for (machine, &monitor) in self.machines.iter_mut().zip(&state.monitors) {
+                machine.apply(monitor);
             }
         }
         for event in &self.scenario.events {

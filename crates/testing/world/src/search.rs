@@ -43,8 +43,11 @@ impl Trial {
         // A success changes the list of candidates, so the search goes round until none is left.
         let (mut next, mut failures) = (0, 0);
         loop {
-            let first = self.violations.iter().find(|own| own.promise == promise);
-            let mut candidates = simpler(&self.scenario, first.map_or(0, |own| own.at));
+            let first = self
+                .violations
+                .iter()
+                .find(|violation| violation.promise == promise);
+            let mut candidates = simpler(&self.scenario, first.map_or(0, |violation| violation.at));
             if failures >= candidates.len() {
                 return self;
             }

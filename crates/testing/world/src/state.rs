@@ -95,7 +95,7 @@ impl State {
             with_partial_dns: with(Fault::PartialDns),
             in_maintenance: with(Fault::Maintenance),
             monitors: monitors
-                .map(|own| MonitorState::at(scenario, now, own))
+                .map(|number| MonitorState::at(scenario, now, number))
                 .collect(),
         }
     }
@@ -117,8 +117,8 @@ impl State {
     }
 
     pub fn monitors_where(&self, test: impl Fn(&MonitorState) -> bool) -> Set {
-        filter((1 << self.monitors.len()) - 1, |own| {
-            test(&self.monitors[own])
+        filter((1 << self.monitors.len()) - 1, |number| {
+            test(&self.monitors[number])
         })
     }
 
@@ -134,15 +134,15 @@ impl State {
 }
 
 impl MonitorState {
-    fn at(scenario: &Scenario, now: Seconds, own: usize) -> Self {
-        let with = |fault| hosts(scenario, now, own, fault);
-        let events = || events_of(scenario, own);
+    fn at(scenario: &Scenario, now: Seconds, number: usize) -> Self {
+        let with = |fault| hosts(scenario, now, number, fault);
+        let events = || events_of(scenario, number);
         let stale = events().filter(|event| event.fault == Fault::StaleLists);
         let written = stale
             .filter_map(|event| event.began(now, 0))
             .min()
             .unwrap_or(now);
-        let listed_with = |fault| hosts(scenario, written, own, fault);
+        let listed_with = |fault| hosts(scenario, written, number, fault);
         let late = scenario.settings.lists_late;
         let are_late = events().any(|event| {
             event.fault.ends_process() && event.began(now, late).is_some() && !event.is_active(now)

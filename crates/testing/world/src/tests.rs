@@ -99,7 +99,7 @@ fn outcome(trial: &Trial, expected: &[&str]) -> Vec<String> {
     let broken = trial
         .violations
         .iter()
-        .map(|own| format!("breaks {:?}", own.promise));
+        .map(|violation| format!("breaks {:?}", violation.promise));
     let counted = expected
         .iter()
         .filter_map(|line| line.split_once(" times "));
@@ -107,7 +107,7 @@ fn outcome(trial: &Trial, expected: &[&str]) -> Vec<String> {
         let messages = trial.record.lines();
         format!(
             "{} times {text}",
-            messages.filter(|own| own.contains(text)).count()
+            messages.filter(|message| message.contains(text)).count()
         )
     });
     broken.chain(counts).collect()
@@ -197,7 +197,9 @@ fn kill_just_after_a_page_neither_loses_nor_doubles_the_incident() {
     };
     search::for_each((0..6).map(scenario), |trial| {
         let messages = trial.record.messages.iter();
-        let notices: Vec<_> = messages.filter(|own| own.body.incident.is_some()).collect();
+        let notices: Vec<_> = messages
+            .filter(|message| message.body.incident.is_some())
+            .collect();
         let (page, last) = (notices[0], notices[notices.len() - 1]);
         assert!(
             page.is_page() && (45..59).contains(&page.received),
@@ -206,7 +208,7 @@ fn kill_just_after_a_page_neither_loses_nor_doubles_the_incident() {
         assert!(
             notices
                 .iter()
-                .all(|own| own.body.target == page.body.target),
+                .all(|message| message.body.target == page.body.target),
             "{trial}"
         );
         assert!(last.is_recovery() && trial.violations.is_empty(), "{trial}");

@@ -26,7 +26,7 @@ pub(super) fn write(f: &mut fmt::Formatter<'_>, config: &Config) -> fmt::Result 
     let discovered: HashSet<_> = config
         .sources
         .iter()
-        .map(|own| own.group().to_string())
+        .map(|source| source.group().to_string())
         .collect();
     let headings = ["group", "incident_after", "shared_incident_after", "min_up"];
     let (mut rows, mut warnings) = (vec![headings.map(str::to_owned)], Vec::new());
@@ -63,9 +63,9 @@ pub(super) fn write(f: &mut fmt::Formatter<'_>, config: &Config) -> fmt::Result 
         config
             .classes
             .iter()
-            .filter(|own| !own.shared_incident_after.is_zero())
+            .filter(|class| !class.shared_incident_after.is_zero())
     };
-    if classes().next().is_some() && classes().all(|own| own.incident_after.is_zero()) {
+    if classes().next().is_some() && classes().all(|class| class.incident_after.is_zero()) {
         warnings.push(
             "shared_incident_after has no effect without incident_after; set that too".to_owned(),
         );

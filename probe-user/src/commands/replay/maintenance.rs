@@ -174,19 +174,23 @@ pub(super) fn apply(outages: &Outages, fleet: &Fleet, replay: &mut Replay) {
             if *is_until_up {
                 let first = unwell
                     .get(&host)
-                    .and_then(|own| own.within(time.clone()).next());
+                    .and_then(|outages| outages.within(time.clone()).next());
                 if let Some(outage) = first.filter(|outage| outage.start <= time.start + slack) {
                     replay.add_maintenance([host].into(), outage);
                 }
             } else if let Some(dead) = dead.get(&host) {
                 let grace = (GRACE.as_millis() as u64).saturating_sub(slack);
-                let with_grace =
-                    |own: Range<u64>| own.start..own.end.saturating_add(grace).min(time.end);
-                planned.extend(dead.within(time.clone()).map(|own| (host, with_grace(own))));
+                let with_grace = |outage: Range<u64>| {
+                    outage.start..outage.end.saturating_add(grace).min(time.end)
+                };
+                planned.extend(
+                    dead.within(time.clone())
+                        .map(|outage| (host, with_grace(outage))),
+                );
             }
         }
     }
-    let behind = cuts::hosts_behind(fleet, planned.iter().map(|own| own.0));
+    let behind = cuts::hosts_behind(fleet, planned.iter().map(|entry| entry.0));
     let never = TimeSet::default();
     let planned = by_host(planned.into_iter().flat_map(|(parent, time)| {
         let outages = behind[&parent]
@@ -232,8 +236,11 @@ fn cut_off(
             return Vec::new();
         };
         let of_parent = |part: Range<u64>| {
-            let own = planned.get(&parent).map(|own| own.within(part.clone()));
-            own.into_iter()
+            let planned_parts = planned
+                .get(&parent)
+                .map(|outages| outages.within(part.clone()));
+            planned_parts
+                .into_iter()
                 .flatten()
                 .chain(cut_off(parent, part, planned, fleet))
         };

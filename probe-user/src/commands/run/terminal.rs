@@ -64,7 +64,7 @@ pub fn hold_log() {
         !STATE_LOGS.iter().any(|name| module.starts_with(name))
     }
     let is_pipe =
-        fstat(io::stdout()).is_ok_and(|own| FileType::from_raw_mode(own.st_mode).is_fifo());
+        fstat(io::stdout()).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode).is_fifo());
     if is_pipe || io::stdout().is_terminal() {
         log::hold_warnings(is_held);
     } else {

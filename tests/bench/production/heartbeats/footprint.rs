@@ -39,8 +39,11 @@ impl Footprint {
     pub fn measure(setup: &mut Setup<'_>, agents: Option<&Agents>) -> Self {
         let pid = setup.daemon.id();
         let _timing = enable_stats(Stats::RunTime).expect("root may");
-        let sent =
-            || agents.map_or_else(AgentCounts::default, |own| own.counts().expect("they run"));
+        let sent = || {
+            agents.map_or_else(AgentCounts::default, |agents| {
+                agents.counts().expect("they run")
+            })
+        };
         let counts = setup.daemon.counts();
         let (ebpf, sender) = (receive_time(pid), Agents::cpu_time());
         let (beats, before) = (sent(), Usage::now(&[pid]));

@@ -104,7 +104,7 @@ fn hosts_that_die_during_a_restart_page_although_their_list_is_late() {
         receivers
             .of("pager")
             .iter()
-            .any(|own| own.text.starts_with(&format!("{}: down", host(1, 2))))
+            .any(|message| message.text.starts_with(&format!("{}: down", host(1, 2))))
     };
     assert!(
         eventually(WITHIN, has_paged),

@@ -27,7 +27,7 @@ const PRIMARY: &str = "198.19.16.2";
 fn until_field(daemon: &Daemon<'_>, target: &str, pointer: &str, expected: Option<&str>) {
     let answer = || json(daemon, &format!("targets/{target}"));
     let has_it =
-        || (answer().pointer(pointer).and_then(|own| own.as_str()) == expected).then_some(());
+        || (answer().pointer(pointer).and_then(|field| field.as_str()) == expected).then_some(());
     assert!(poll(WITHIN, has_it).is_some(), "{pointer}: {:#}", answer());
 }
 

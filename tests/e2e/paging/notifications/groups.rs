@@ -87,7 +87,8 @@ fn check_config_shows_when_groups_page() {
         text.split_whitespace().collect::<Vec<_>>().join(" ")
     };
     let warnings = |text: &str| {
-        ["pair: min_up is", "shared_incident_after has no effect"].map(|own| text.contains(own))
+        ["pair: min_up is", "shared_incident_after has no effect"]
+            .map(|phrase| text.contains(phrase))
     };
     let sound = check("min_up: 2, incident_after: 5m, shared_incident_after: 1m");
     assert!(

@@ -286,7 +286,7 @@ fn resembles(row: &Row, below: &[Row]) -> bool {
         let mut cells = row.cells.iter().zip(&other.cells);
         let is_numbered = |cell: &str| cell.contains(|c: char| c.is_ascii_digit());
         other.filled().any(is_ip)
-            && cells.any(|(own, other)| is_numbered(own) && shape(own) == shape(other))
+            && cells.any(|(cell, other)| is_numbered(cell) && shape(cell) == shape(other))
     };
     lacks_address(row, below) || below.iter().take(HEADER_WITHIN).any(is_like)
 }

@@ -106,15 +106,18 @@ fn add_targets<'a>(
         let (Ok(module), Some(address)) = (module_of(target, all), target.label(PROBED)) else {
             continue;
         };
-        if set.iter().all(|own| own.name != module.name) {
+        if set.iter().all(|known| known.name != module.name) {
             continue;
         }
         draft.used.insert(&module.name, module);
         target.add_to(&mut draft.group, address);
         for (label, key) in [(INTERVAL, "interval"), ("__scrape_timeout__", "timeout")] {
-            if let Some(own) = target.label(label).filter(|own| *own != job.added[label]) {
+            if let Some(value) = target
+                .label(label)
+                .filter(|value| *value != job.added[label])
+            {
                 let note =
-                    format!("not imported: the {key} {own} of {address}: give it an override");
+                    format!("not imported: the {key} {value} of {address}: give it an override");
                 draft.group.note(note);
             }
         }

@@ -154,7 +154,7 @@ impl ActionRule {
             return !added.any(|group| scope.groups.is_empty() || scope.has_group(group));
         }
         // A large incident names only its first members.
-        let names_all = |own: &Incident| own.members.len() >= own.peak as usize;
+        let names_all = |incident: &Incident| incident.members.len() >= incident.peak as usize;
         if !names_all(earlier) || !names_all(next) {
             return new.rule == Rule::StillDown || new.is_single() || new.kind != old.kind;
         }

@@ -110,7 +110,7 @@ impl Handovers {
         let all = self
             .successors
             .get(&first.id)
-            .map_or(&[][..], |own| &own.known);
+            .map_or(&[][..], |successors| &successors.known);
         let Some(last) = all.iter().max_by_key(|next| next.headline.ended) else {
             return first;
         };

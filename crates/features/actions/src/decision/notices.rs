@@ -145,8 +145,8 @@ impl Notices {
 
     /// Returns whether an incident stays open only to see whether the recovery lasts.
     pub fn is_recovering(&self, id: &str) -> bool {
-        let own = self.open.get(id).map(|watch| watch.affected);
-        own.max(self.handovers.affected(id)) == Some(0)
+        let affected = self.open.get(id).map(|watch| watch.affected);
+        affected.max(self.handovers.affected(id)) == Some(0)
     }
 
     /// Returns the messages that are due at `now`, given the `orders` so far.
@@ -252,7 +252,7 @@ impl Notices {
                     if ended
                         .successors
                         .iter()
-                        .any(|own| racing.contains(&own.scope)) => {}
+                        .any(|successor| racing.contains(&successor.scope)) => {}
                 Some(ended) => due.push(incident_event(
                     &rule.name,
                     ActionPhase::End,

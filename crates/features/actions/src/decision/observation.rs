@@ -150,8 +150,12 @@ impl Observation {
     /// that reached the host or its service.
     pub fn last_disturbance(&self, host: TargetIndex, service: Option<&Service>) -> Option<Moment> {
         let (fleet, target) = (&self.fleet, self.fleet.target(host)?);
-        let key =
-            || service.map_or_else(|| Some(fleet.key_of(target)), |own| fleet.service_key(own));
+        let key = || {
+            service.map_or_else(
+                || Some(fleet.key_of(target)),
+                |service| fleet.service_key(service),
+            )
+        };
         let returned = self.returns.get(target.class.get()).copied().flatten();
         returned.max(self.lost_votes.last_loss(key))
     }
@@ -159,8 +163,15 @@ impl Observation {
     /// Rules ask for the hosts in ascending order, which spares most searches.
     fn dead_host(&self, target: TargetIndex) -> Option<&DeadHost> {
         let mut position = self.cursor.get();
-        if self.dead.get(position).is_none_or(|own| own.0 != target) {
-            position = self.dead.binary_search_by_key(&target, |own| own.0).ok()?;
+        if self
+            .dead
+            .get(position)
+            .is_none_or(|entry| entry.0 != target)
+        {
+            position = self
+                .dead
+                .binary_search_by_key(&target, |entry| entry.0)
+                .ok()?;
         }
         self.cursor.set(position + 1);
         Some(&self.dead[position].1)

@@ -79,7 +79,7 @@ impl ParentReturns {
         {
             let known = fleet
                 .target(index)
-                .and_then(|own| by_key.get(&fleet.key_of(own)));
+                .and_then(|target| by_key.get(&fleet.key_of(target)));
             self.parents
                 .insert(index, known.copied().unwrap_or_default());
         }
@@ -100,7 +100,7 @@ impl ParentReturns {
             let above = self
                 .fleet
                 .target(parent)
-                .and_then(|own| self.last_return(own.class, known));
+                .and_then(|target| self.last_return(target.class, known));
             last = last.max(above).max(self.parents[&parent].returned);
         }
         known.insert(class.get(), last);

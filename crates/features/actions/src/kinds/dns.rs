@@ -139,8 +139,8 @@ impl DnsZone {
                 sleep(CHECK_INTERVAL).await;
                 continue;
             };
-            let (own, addresses) = (self.clone(), addresses.clone());
-            clients.serve(from.ip(), own.answer_stream(stream, addresses));
+            let (dns, addresses) = (self.clone(), addresses.clone());
+            clients.serve(from.ip(), dns.answer_stream(stream, addresses));
         }
     }
 
@@ -282,8 +282,10 @@ async fn follow(
             Arc::ptr_eq(fleet, &now.0) && Arc::ptr_eq(rule_targets, &now.1)
         };
         if !seen.as_ref().is_some_and(is_same) {
-            let (own, (fleet, rule_targets)) = (rule.clone(), now.clone());
-            if let Ok(found) = threads::run(move || in_service(&own, &fleet, &rule_targets)).await {
+            let (owned_rule, (fleet, rule_targets)) = (rule.clone(), now.clone());
+            if let Ok(found) =
+                threads::run(move || in_service(&owned_rule, &fleet, &rule_targets)).await
+            {
                 addresses.store(Some(Arc::new(found)));
                 seen = Some(now);
             }

@@ -19,7 +19,7 @@ impl ContinuedIncidents {
     /// Returns the id under which a rule has its orders for an incident.
     pub fn origin(&self, rule: &str, id: &str) -> String {
         let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let earlier = all.get(rule).and_then(|own| own.get(id));
+        let earlier = all.get(rule).and_then(|origins| origins.get(id));
         earlier.map_or(id, String::as_str).to_owned()
     }
 }

@@ -282,13 +282,14 @@ impl SharedOrders {
     pub fn of(&self, rule: &str) -> Vec<TargetOrders> {
         let known = self.known();
         let all = known.changes.values().map(|change| &change.orders);
-        let own = all.filter(|orders| orders.newest.rule == rule);
-        own.map(|orders| (**orders).clone()).collect()
+        let of_rule = all.filter(|orders| orders.newest.rule == rule);
+        of_rule.map(|orders| (**orders).clone()).collect()
     }
 
     /// Returns whether any monitor has seen the end of the incident that a rule knows as `subject`.
     pub fn is_final(&self, rule: &str, subject: Subject) -> bool {
-        self.get(rule, subject).is_some_and(|own| own.is_final())
+        self.get(rule, subject)
+            .is_some_and(|orders| orders.is_final())
     }
 
     /// Returns the orders of a rule for one subject.

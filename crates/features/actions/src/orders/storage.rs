@@ -83,9 +83,10 @@ impl ActionStorage {
         let shared = Arc::new(StorageState::default());
         maintenance.set_hold(decided(&folder));
 
-        let (own, state, decisions) = (folder.clone(), shared.clone(), maintenance.clone());
+        let (owned_folder, state, decisions) =
+            (folder.clone(), shared.clone(), maintenance.clone());
         let writer = Worker::start("action-storage", CLOSE_TIMEOUT, move |woken| {
-            state.follow(&own, &decisions, &woken);
+            state.follow(&owned_folder, &decisions, &woken);
         })?;
         Ok(Self {
             folder,

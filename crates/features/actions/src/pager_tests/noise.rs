@@ -21,7 +21,7 @@ pub struct Counts(Vec<usize>);
 impl Counts {
     /// Returns the fraction of the causes with at most so many pages.
     pub fn within(&self, pages: usize) -> f64 {
-        self.0.iter().filter(|&&own| own <= pages).count() as f64 / self.0.len() as f64
+        self.0.iter().filter(|&&count| count <= pages).count() as f64 / self.0.len() as f64
     }
 
     pub fn most(&self) -> usize {
@@ -155,8 +155,8 @@ impl<'a> Reading<'a> {
                     layout.address_of(host).to_string().starts_with(prefix)
                 }
                 Some(("parent", parent)) => {
-                    std::iter::successors(Some(host), |&own| layout.parent_of(own))
-                        .any(|own| parent.ends_with(&format!("/{own}")))
+                    std::iter::successors(Some(host), |&child| layout.parent_of(child))
+                        .any(|ancestor| parent.ends_with(&format!("/{ancestor}")))
                 }
                 Some((name, value)) => layout
                     .labels_of(host)
@@ -206,44 +206,46 @@ pub fn score(week: &Week, pages: &[Page]) -> Score {
         pages: pages.len(),
         ..Score::default()
     };
-    let mut own = vec![Vec::new(); week.causes.len()];
+    let mut pages_by_cause = vec![Vec::new(); week.causes.len()];
     // The first page is that of the start without history, for the stale inventory.
     for page in &pages[1..] {
         match cause_of(week, page) {
-            Some(cause) => own[cause].push(page),
+            Some(cause) => pages_by_cause[cause].push(page),
             None => score.faults.push(format!(
                 "no cause for the page at {}: {}",
                 page.time, page.text
             )),
         }
     }
-    for (cause, own) in week
+    for (cause, cause_pages) in week
         .causes
         .iter()
-        .zip(&own)
+        .zip(&pages_by_cause)
         .filter(|(cause, _)| !cause.strikes.is_empty())
     {
         match cause.sort {
             Sort::Reboot => {
                 // Other outages can leave so little of a rack that a small batch must page by rule 3.
-                let pages = own.iter().filter(|page| !page.is_half_of_the_rest());
+                let pages = cause_pages
+                    .iter()
+                    .filter(|page| !page.is_half_of_the_rest());
                 score.reboots.0.push(pages.count() + 1);
             }
             Sort::Single | Sort::Stuck => {}
             Sort::Racks => {
-                score.racks.0.push(own.len());
+                score.racks.0.push(cause_pages.len());
                 score
                     .five_racks
                     .0
-                    .extend((cause.strikes.len() == 5).then_some(own.len()));
+                    .extend((cause.strikes.len() == 5).then_some(cause_pages.len()));
             }
-            Sort::Steps => score.shared.0.push(own.len()),
+            Sort::Steps => score.shared.0.push(cause_pages.len()),
             Sort::Rack | Sort::Site | Sort::Burst => {
-                score.shared.0.push(own.len());
-                score.at_once.0.push(own.len());
+                score.shared.0.push(cause_pages.len());
+                score.at_once.0.push(cause_pages.len());
             }
         }
-        if own.len()
+        if cause_pages.len()
             > match cause.sort {
                 Sort::Reboot | Sort::Racks => 4,
                 Sort::Steps => 3,
@@ -259,7 +261,8 @@ pub fn score(week: &Week, pages: &[Page]) -> Score {
                     .take(5)
                     .map(|(time, hosts)| (time, hosts.len()))
                     .collect::<Vec<_>>(),
-                own.iter()
+                cause_pages
+                    .iter()
                     .map(|page| format!("{} {}", page.time, page.text))
                     .collect::<Vec<_>>()
             ));
@@ -267,7 +270,7 @@ pub fn score(week: &Week, pages: &[Page]) -> Score {
         if matches!(cause.sort, Sort::Reboot | Sort::Racks) {
             continue;
         }
-        score.all.0.push(own.len());
+        score.all.0.push(cause_pages.len());
         let (start, hosts) = &cause.strikes[0];
         let in_time = between(&pages, *start, start + RACK_DEADLINE);
         let is_counted = |&host: &u32| in_time.iter().any(|page| page.covers(&week.layout, host));

@@ -44,8 +44,8 @@ pub(super) fn to_write(
         let time = period.since..end.min(day.end);
         let estimate = (time.end - time.start) as f64 * period.fraction;
         let recorded = period.recorded.unwrap_or(estimate as u64);
-        let own = coverage.observed.length_within(&time);
-        let is_fuller = recorded > own + TOLERANCE.min(own);
+        let observed = coverage.observed.length_within(&time);
+        let is_fuller = recorded > observed + TOLERANCE.min(observed);
         (is_fuller || period.since < coverage.since).then_some(time)
     });
     let kept: TimeSet = kept.collect();

@@ -184,7 +184,7 @@ jobs: [{{name: backup, hosts: group=prod, every: 1h}}]"
         let targets = roster.board.readings(now)[0].job.targets(&fleet);
         let groups = targets
             .iter()
-            .map(|&own| &*fleet.group_of(fleet.target(own).unwrap()).name);
+            .map(|&index| &*fleet.group_of(fleet.target(index).unwrap()).name);
         assert_eq!(groups.collect::<Vec<_>>(), expected);
         assert_eq!(roster.namesakes(now).is_some(), expected.len() == 1);
         roster.configure(Arc::default(), Vec::new(), now);

@@ -72,7 +72,10 @@ impl Site {
     fn play(&mut self, seconds: u64, link: Link) {
         for _ in 0..seconds * 1_000 / TICK {
             let fleet = self.live.fleet.load_full();
-            for (host, target) in fleet.iter().filter(|(_, own)| fleet.class_of(own).pinged) {
+            for (host, target) in fleet
+                .iter()
+                .filter(|(_, target)| fleet.class_of(target).pinged)
+            {
                 self.ping(host, fleet.class_of(target), link);
             }
             self.now += TICK;

@@ -106,7 +106,10 @@ impl OutageClock {
             }
         }
         if *self == Self::NEW {
-            let was_up = changes.iter().chain([&latest]).any(|own| own.state.is_up());
+            let was_up = changes
+                .iter()
+                .chain([&latest])
+                .any(|change| change.state.is_up());
             *self = match latest.state {
                 _ if was_up => Self::UP,
                 State::Dead | State::Zombie => Self::DOWN,

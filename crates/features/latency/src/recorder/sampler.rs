@@ -178,7 +178,7 @@ impl Sampler {
             } else {
                 clock.sample(
                     &period,
-                    changed.map_or(&[][..], |(_, own)| own.as_slice()),
+                    changed.map_or(&[][..], |(_, changes)| changes.as_slice()),
                     latest,
                 )
             };

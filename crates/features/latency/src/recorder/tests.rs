@@ -101,7 +101,8 @@ impl Trial {
                 self.sampler.sample(&self.live, self.now);
             }
             if self.now.is_multiple_of(60_000)
-                && let Some((_, minute)) = self.sampler.take(1.0).iter().find(|own| own.0 == key)
+                && let Some((_, minute)) =
+                    self.sampler.take(1.0).iter().find(|entry| entry.0 == key)
             {
                 self.written[0] += 60.0 * minute.observed * (1.0 - minute.down);
                 self.written[1] += 60.0 * minute.observed * minute.down;

@@ -101,7 +101,7 @@ impl Facts {
             loss = steady_loss(suspect, links, evidence) / trials;
         }
         let is_named = |host: &HostId| match suspect {
-            Suspect::Host(own) => own == *host,
+            Suspect::Host(suspect) => suspect == *host,
             Suspect::Uplink(zone) | Suspect::Zone(zone) => zones.contains(zone, hosts[*host].zone),
             Suspect::Pair(..) | Suspect::Fabric(_) => true,
         };

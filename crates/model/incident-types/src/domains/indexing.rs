@@ -187,7 +187,7 @@ impl Domains {
         gateway: Gateway<'_>,
     ) {
         let (fleet, mut of_subnet) = (self.fleet.clone(), HashMap::new());
-        let (mut previous, mut cohort, mut own) = (None, 0, Vec::new());
+        let (mut previous, mut cohort, mut host_domains) = (None, 0, Vec::new());
         for (host, target) in hosts.filter_map(|host| Some((host, fleet.target(host)?))) {
             let ip = target.address.map(|at| at.ip());
             let subnet = ip.map(|ip| (network(ip, 0), gateway(ip)));
@@ -209,10 +209,10 @@ impl Domains {
                     .chain(labels.filter_map(|label| self.of_label.get(label)))
                     .chain(of_subnet)
                     .chain(&parent);
-                own.clear();
-                own.extend(domains);
-                cohort = cohorts.get(&own[..]).copied().unwrap_or_else(|| {
-                    cohorts.insert(own[..].into(), self.cohorts.len());
+                host_domains.clear();
+                host_domains.extend(domains);
+                cohort = cohorts.get(&host_domains[..]).copied().unwrap_or_else(|| {
+                    cohorts.insert(host_domains[..].into(), self.cohorts.len());
                     self.cohorts.push(Cohort::default());
                     self.cohorts.len() - 1
                 });
@@ -248,7 +248,7 @@ impl Domains {
                 (IncidentScope::Network(_) | IncidentScope::Gateway(_), 0) => {
                     let entry = self
                         .numbers
-                        .find_entry(scope_hash(scope), |&own| own == domain);
+                        .find_entry(scope_hash(scope), |&number| number == domain);
                     if let Ok(entry) = entry {
                         entry.remove();
                     }
@@ -277,7 +277,7 @@ mod tests {
             let overlaps = domains.overlaps(domain).iter();
             let overlaps: BTreeMap<_, _> =
                 overlaps.map(|(&other, size)| (name(other), size)).collect();
-            let hosts = domains.hosts_in(&|own| own.contains(&domain));
+            let hosts = domains.hosts_in(&|of_host| of_host.contains(&domain));
             (name(domain), (domains.all[domain].size, hosts, overlaps))
         };
         domains.numbers.iter().map(describe).collect()

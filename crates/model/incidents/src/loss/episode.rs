@@ -75,7 +75,7 @@ fn likeliest(
 ) -> Option<usize> {
     let gains = ages
         .map(|age| (gain(age), age))
-        .filter(|own| own.0 > needed);
+        .filter(|candidate| candidate.0 > needed);
     Some(gains.max_by(|one, other| one.0.total_cmp(&other.0))?.1)
 }
 

@@ -25,7 +25,7 @@ pub fn rate(lost: &[u32], hosts: u32) -> Option<f64> {
     let since_first = counts(&lost[..oldest]);
     let by_age: f64 = lost[..oldest]
         .iter()
-        .map(|&own| likelihood(own, hosts.max(own)))
+        .map(|&count| likelihood(count, hosts.max(count)))
         .sum();
     // Random loss gains a half for each age.
     let is_uneven = by_age - likelihood(since_first.0, since_first.1) > PENALTY + oldest as f64;

@@ -17,7 +17,7 @@ pub fn with_zones(domains: &Domains, topology: &[String]) -> Option<Domains> {
         return None;
     }
     let label = |domain: Domain| match &domains.all[domain].scope {
-        IncidentScope::Labels(labels) => labels.first().filter(|own| topology.contains(&own.0)),
+        IncidentScope::Labels(labels) => labels.first().filter(|label| topology.contains(&label.0)),
         _ => None,
     };
     let mut pairs: BTreeMap<_, Vec<usize>> = BTreeMap::new();
@@ -26,7 +26,7 @@ pub fn with_zones(domains: &Domains, topology: &[String]) -> Option<Domains> {
             cohort
                 .domains
                 .iter()
-                .filter_map(|&own| Some((label(own)?, own)))
+                .filter_map(|&domain| Some((label(domain)?, domain)))
         };
         for first in zones() {
             for second in zones().filter(|&second| first < second) {
@@ -37,16 +37,16 @@ pub fn with_zones(domains: &Domains, topology: &[String]) -> Option<Domains> {
     let mut copy: Option<Domains> = None;
     for (pair, cohorts) in pairs {
         let size: u32 = cohorts.iter().map(|&at| domains.cohorts[at].hosts).sum();
-        if size >= MIN_HOSTS && pair.iter().all(|own| size < domains.all[own.1].size) {
+        if size >= MIN_HOSTS && pair.iter().all(|side| size < domains.all[side.1].size) {
             let copy = copy.get_or_insert_with(|| domains.clone());
             let mut zone = domains.all[pair[0].1].clone();
-            zone.scope = IncidentScope::Labels(pair.map(|own| own.0.clone()).into());
+            zone.scope = IncidentScope::Labels(pair.map(|side| side.0.clone()).into());
             zone.size = size;
             copy.all.push(zone);
             let number = copy.numbers().last()?;
             for at in cohorts {
-                let own = &mut copy.cohorts[at].domains;
-                *own = own.iter().copied().chain([number]).collect();
+                let cohort_domains = &mut copy.cohorts[at].domains;
+                *cohort_domains = cohort_domains.iter().copied().chain([number]).collect();
             }
         }
     }
@@ -64,7 +64,7 @@ pub fn narrow(
     let lost = |host: &TargetIndex| {
         pings
             .get(host)
-            .map_or(0, |own| (own & ((1 << RECENT) - 1)).count_ones())
+            .map_or(0, |misses| (misses & ((1 << RECENT) - 1)).count_ones())
     };
     let losing: Vec<_> = hosts
         .iter()

@@ -81,7 +81,7 @@ pub fn lossiest(
         for host in same {
             let lost = pings
                 .get(host)
-                .map_or(0, |own| (own & ((1 << RECENT) - 1)).count_ones());
+                .map_or(0, |misses| (misses & ((1 << RECENT) - 1)).count_ones());
             sum.add(Sum {
                 hosts: 1,
                 lost,
@@ -115,7 +115,7 @@ pub fn lossiest(
             if let Some(&part) = domains
                 .of(host)
                 .iter()
-                .find(|own| lossy.binary_search(own).is_ok())
+                .find(|domain| lossy.binary_search(domain).is_ok())
             {
                 parts.entry(part).or_default().push(host);
             }

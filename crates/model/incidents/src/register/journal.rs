@@ -70,7 +70,7 @@ impl Journal {
             .unlisted
             .0
             .iter()
-            .filter(|own| own.has_answered && own.left >= self.second)
+            .filter(|entry| entry.has_answered && entry.left >= self.second)
         {
             write(entry.key, entry.marks, entry.left)?;
         }

@@ -54,7 +54,7 @@ fn host_is_recognised_by_key_name_or_recent_address() {
         let mut register = removed(&fleet("web", &["a@192.0.2.1:7"]));
         let found = recognise(&mut register, &fleet(group, &[target]), seconds);
         assert_eq!(
-            found.first().map(|own| own.has_rested),
+            found.first().map(|matched| matched.has_rested),
             has_rested,
             "{group} {target} {seconds}"
         );
@@ -92,7 +92,7 @@ fn unnamed_host_is_recognised_in_another_group_for_two_minutes() {
 
 #[test]
 fn unnamed_host_is_recognised_at_another_port_for_two_minutes() {
-    let [old, new] = ["@192.0.2.1:80", "@192.0.2.1:443"].map(|own| fleet("web", &[own]));
+    let [old, new] = ["@192.0.2.1:80", "@192.0.2.1:443"].map(|target| fleet("web", &[target]));
     let count = |seconds| recognise(&mut removed(&old), &new, seconds).len();
     assert_eq!([120, 121].map(count), [1, 0]);
 }
@@ -129,7 +129,7 @@ fn journal_writes_each_change_once_and_survives_a_torn_record() {
     );
     let found: Vec<_> = found
         .iter()
-        .map(|own| (own.host.0, own.has_rested))
+        .map(|matched| (matched.host.0, matched.has_rested))
         .collect();
     assert_eq!(found, [(0, true), (1, false)]);
     assert!(Register::parse(&file[1..]).is_none());

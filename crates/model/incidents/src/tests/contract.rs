@@ -117,10 +117,10 @@ impl History {
         for (number, monitor) in self.monitors.iter().enumerate() {
             if self.monitors.len() > 1 && self.away != Some(number) {
                 let open = monitor.open().into_iter();
-                peers.extend(open.map(|own| {
+                peers.extend(open.map(|incident| {
                     self.ended
-                        .get(&own.headline.id)
-                        .unwrap_or(&own.headline)
+                        .get(&incident.headline.id)
+                        .unwrap_or(&incident.headline)
                         .clone()
                 }));
             }
@@ -144,17 +144,17 @@ impl History {
             for opened in &changes.opened {
                 super::release::assert_words_give_the_facts(&opened.headline);
             }
-            for own in changes.opened.iter().chain(&changes.ended) {
+            for incident in changes.opened.iter().chain(&changes.ended) {
                 let (
                     Headline {
                         id, rule, ended, ..
                     },
                     page,
-                ) = (&own.headline, self.page(own));
+                ) = (&incident.headline, self.page(incident));
                 println!("{now}: monitor {number}: {id} {rule:?} {ended:?} {page:?}");
                 // As in the shipped rules, one monitor opens an alert, and one ends it.
                 if ended.is_some() {
-                    self.ended.insert(id.clone(), own.headline.clone());
+                    self.ended.insert(id.clone(), incident.headline.clone());
                     self.firing.remove(id);
                 } else if !self.ended.contains_key(id) {
                     self.firing.entry(id.clone()).or_insert(page);

@@ -117,7 +117,7 @@ fn group_that_scaled_to_zero_pages_again_if_it_gets_a_minimum_or_its_hosts_never
         let opened = trial.run_until(DAY).opened.iter();
         let opened: Vec<_> = opened
             // The silence is dated ten seconds before the listing, so round to the nearest minute.
-            .map(|(time, own)| ((time + 30) / MINUTE, own.headline.is_scaled_to_zero()))
+            .map(|(time, incident)| ((time + 30) / MINUTE, incident.headline.is_scaled_to_zero()))
             .collect();
         assert_eq!(opened, expected, "{:?}", trial.pages());
     }
@@ -165,7 +165,7 @@ fn stale_inventory_notifies_of_growth_twice_an_hour() {
         .run_until(DAY)
         .opened
         .iter()
-        .map(|(time, own)| (time / MINUTE, own.affected));
+        .map(|(time, incident)| (time / MINUTE, incident.affected));
     assert_eq!(tickets.collect::<Vec<_>>(), [(15, 1), (45, 3)]);
     assert_eq!(trial.replay.open().len(), 1);
 }
@@ -199,9 +199,9 @@ fn in_groups(hosts: u32, groups: u32, min_up: Option<u32>) -> Arc<Fleet> {
             after: Duration::ZERO,
         });
         fleet.groups = (0..groups)
-            .map(|own| Group {
+            .map(|number| Group {
                 min_up,
-                ..Group::named(&format!("g{own}"))
+                ..Group::named(&format!("g{number}"))
             })
             .collect();
         fleet.classes = (0..groups)
@@ -266,7 +266,7 @@ fn up_to_three_short_groups_page_with_their_own_labels() {
     trial.kill([0, 2, 4], MINUTE);
     let opened = trial.run_until(DAY).opened.iter();
     let mut groups: Vec<_> = opened
-        .map(|(_, own)| &*own.headline.labels["group"])
+        .map(|(_, incident)| &*incident.headline.labels["group"])
         .collect();
     groups.sort_unstable();
     assert_eq!(groups, ["g0", "g1", "g2"]);
@@ -283,7 +283,10 @@ fn max_open_limits_the_pages_of_groups() {
         trial.kill([2 * group], MINUTE + 20 * u64::from(group));
     }
     let open = trial.run_until(DAY).replay.open();
-    let scopes: Vec<_> = open.iter().map(|own| own.headline.scope_text()).collect();
+    let scopes: Vec<_> = open
+        .iter()
+        .map(|incident| incident.headline.scope_text())
+        .collect();
     assert_eq!(scopes, ["group=g0", "group=g1", "group=g2", "group=*"]);
     assert!(
         open[3].summary.contains("in g3, g4, g5, g6 and g7"),
@@ -303,7 +306,7 @@ fn groups_that_left_healthy_share_no_page_with_one_that_failed() {
         .set_fleet(&without(&fleet, 0..50));
     let opened = trial.run_until(DAY).opened.iter();
     let opened: Vec<_> = opened
-        .map(|(_, own)| (own.groups.len(), own.headline.is_scaled_to_zero()))
+        .map(|(_, incident)| (incident.groups.len(), incident.headline.is_scaled_to_zero()))
         .collect();
     assert_eq!(opened, [(1, false), (4, true)]);
 }
@@ -350,7 +353,7 @@ fn older_peers_get_an_unlisted_member_while_elastic_hosts_are_down() {
         members
             .affected
             .iter()
-            .filter(|own| world.hosts.fleet.find_key(own.0).is_none())
+            .filter(|member| world.hosts.fleet.find_key(member.0).is_none())
             .count()
     };
     world.kill(0..100);

@@ -86,9 +86,12 @@ impl Trial {
         let opened = self.opened.iter().map(|(_, incident)| incident);
         let opened = opened.filter(|incident| incident.headline.severity == severity);
         opened
-            .map(|own| {
-                let text = own.lasting_summary.as_ref().unwrap_or(&own.summary);
-                text.replace(&format!(" since {}", own.headline.since_text), "")
+            .map(|incident| {
+                let text = incident
+                    .lasting_summary
+                    .as_ref()
+                    .unwrap_or(&incident.summary);
+                text.replace(&format!(" since {}", incident.headline.since_text), "")
             })
             .collect()
     }
@@ -191,7 +194,7 @@ fn growth_pages_with_the_total_and_resolves_nothing() {
         .run_until(DAY)
         .opened
         .iter()
-        .map(|(_, own)| &own.headline.tally);
+        .map(|(_, incident)| &incident.headline.tally);
     assert_eq!(
         totals.collect::<Vec<_>>(),
         ["", "now 100 of 600 down", "now 309 of 600 down"]
@@ -347,7 +350,7 @@ fn steps_of_the_wall_clock_neither_hide_nor_repeat_an_outage() {
             ended.len() == 3
                 && ended
                     .iter()
-                    .all(|own| own.recovered >= Some(own.headline.opened))
+                    .all(|incident| incident.recovered >= Some(incident.headline.opened))
         );
     }
 }

@@ -36,10 +36,10 @@ pub fn pages(trial: &mut Trial) -> Vec<String> {
         .run_until(DAY)
         .opened
         .iter()
-        .map(|(time, own)| (time / MINUTE, &own.headline));
-    let pages = opened.filter(|(_, own)| own.severity == Severity::Critical);
+        .map(|(time, incident)| (time / MINUTE, &incident.headline));
+    let pages = opened.filter(|(_, headline)| headline.severity == Severity::Critical);
     pages
-        .map(|(minute, own)| format!("{minute} {} {}", own.rule.name(), own.scope))
+        .map(|(minute, headline)| format!("{minute} {} {}", headline.rule.name(), headline.scope))
         .collect()
 }
 
@@ -117,7 +117,7 @@ fn page_of_a_patch_night_names_the_stuck_host_first_and_last() {
     let open = trial.replay.open();
     assert!(
         open.iter()
-            .any(|own| own.summary.ends_with("; remaining: 199")),
+            .any(|incident| incident.summary.ends_with("; remaining: 199")),
         "{open:#?}"
     );
 }
@@ -365,7 +365,7 @@ fn total_counts_the_removed_hosts_of_all_owners() {
         .run_until(DAY)
         .opened
         .iter()
-        .map(|(_, own)| &own.headline.tally);
+        .map(|(_, incident)| &incident.headline.tally);
     assert_eq!(
         totals.collect::<Vec<_>>(),
         [

@@ -141,7 +141,7 @@ fn rolling_reboot_pages_five_times_at_most_and_counts_the_host_that_stays_down()
                 trial
                     .ended
                     .iter()
-                    .any(|own| own.summary.contains(" hosts restarted in "))
+                    .any(|incident| incident.summary.contains(" hosts restarted in "))
             );
             let [open] = &trial.replay.open()[..] else {
                 panic!("{pages:#?}")
@@ -218,7 +218,7 @@ fn incident_after_delays_only_single_hosts_and_services() {
     let opened = trial
         .opened
         .iter()
-        .map(|(time, own)| (time / 30 * 30, own.headline.scope_text()));
+        .map(|(time, incident)| (time / 30 * 30, incident.headline.scope_text()));
     assert_eq!(
         opened.collect::<Vec<_>>(),
         [
@@ -241,7 +241,9 @@ fn long_outage_names_its_days_and_keeps_its_labels() {
     let first = trial.opened[0].1.clone();
     assert!(first.summary.contains("since 00:10 UTC"), "{first:?}");
     let mut open = trial.replay.open().into_iter();
-    let later = open.find(|own| own.headline == first.headline).unwrap();
+    let later = open
+        .find(|incident| incident.headline == first.headline)
+        .unwrap();
     assert!(
         later.summary.contains("since 1970-01-01 00:10 UTC"),
         "{later:?}"

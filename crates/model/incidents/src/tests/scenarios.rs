@@ -153,7 +153,10 @@ fn hosts_that_get_worse_keep_a_degraded_rack_open_only_if_no_other_recovers() {
         );
         world.harm(rack(7).skip(hosts), kind);
         world.run(60);
-        let pages = world.pages.iter().filter(|own| own.headline.kind == kind);
+        let pages = world
+            .pages
+            .iter()
+            .filter(|incident| incident.headline.kind == kind);
         assert_eq!(pages.count(), expected, "{kind:?} {hosts}");
     }
 }

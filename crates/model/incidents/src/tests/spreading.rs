@@ -70,7 +70,9 @@ fn switch_of_a_further_rack_pages_with_its_hosts() {
         let mut trial = Trial::with(&fleet, settings());
         (0..6).for_each(|step| trial.kill(rack(50 + step), MINUTE + phase + 50 * u64::from(step)));
         let pages = pages(&mut trial);
-        let further = pages[3..].iter().map(|own| own.split_once(' ').unwrap().1);
+        let further = pages[3..]
+            .iter()
+            .map(|page| page.split_once(' ').unwrap().1);
         assert_eq!(further.collect::<Vec<_>>(), ["spreading site=1"; 3]);
     }
 }

@@ -107,9 +107,9 @@ impl FleetView for View<'_> {
     fn condition(&self, host: TargetIndex) -> HostCondition {
         match self.hosts.condition(self.hosts.name(host), self.lag) {
             HostCondition::Well if self.is_starting => HostCondition::Unknown,
-            HostCondition::Symptom(own) => HostCondition::Symptom(Symptom {
-                since: own.since.max(self.wiped),
-                ..own
+            HostCondition::Symptom(symptom) => HostCondition::Symptom(Symptom {
+                since: symptom.since.max(self.wiped),
+                ..symptom
             }),
             condition => condition,
         }
@@ -483,13 +483,13 @@ impl World {
             let (fleet, index) = (&self.hosts.fleet, self.hosts.index(*host));
             if fleet
                 .target(index)
-                .is_some_and(|own| fleet.group_of(own).min_up.is_some())
+                .is_some_and(|target| fleet.group_of(target).min_up.is_some())
             {
                 continue;
             }
             let kinds = incidents_of.get(host).map_or(&[][..], |kinds| kinds);
-            let is_explained =
-                kinds.iter().any(|&own| own <= kind) || !kind.is_outage() && time < self.echo_until;
+            let is_explained = kinds.iter().any(|&listed| listed <= kind)
+                || !kind.is_outage() && time < self.echo_until;
             assert!(
                 is_explained || time <= since.max(monitor.back).max(monitor.overruled) + limit,
                 "rule 1: host {host} is {kind:?} since {since}, and at {time} only in {kinds:?}"

@@ -80,7 +80,7 @@ impl Clocks {
 
     pub fn listings(&self) -> impl Iterator<Item = Listing> {
         self.iter()
-            .map(|(host, own)| (host, own.history.past, own.history.boot))
+            .map(|(host, state)| (host, state.history.past, state.history.boot))
     }
 
     /// Returns the hosts that miss pings but are not dead yet.
@@ -93,11 +93,11 @@ impl Clocks {
     pub fn unannounced_services(&self, host: TargetIndex) -> impl Iterator<Item = &str> {
         let has_symptom = self
             .symptom(host)
-            .is_some_and(|own| own.kind.is_of_services());
+            .is_some_and(|symptom| symptom.kind.is_of_services());
         self.get(host)
             .filter(|_| has_symptom)
             .into_iter()
-            .flat_map(|own| own.services.owed())
+            .flat_map(|state| state.services.owed())
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (TargetIndex, &HostState)> {
@@ -114,7 +114,9 @@ impl Clocks {
     }
 
     pub fn history(&self, host: TargetIndex) -> History {
-        self.get(host).map(|own| own.history).unwrap_or_default()
+        self.get(host)
+            .map(|state| state.history)
+            .unwrap_or_default()
     }
 
     /// Returns the symptom that a host has now.
@@ -162,7 +164,7 @@ impl Clocks {
         is_changed |= condition != state.condition;
         // Maintenance, or a pause of the tracker, can hide that a new host was up.
         let may_hide = match &condition {
-            HostCondition::Symptom(own) => own.kind.is_silence(),
+            HostCondition::Symptom(symptom) => symptom.kind.is_silence(),
             other => *other == HostCondition::Maintenance,
         };
         if may_hide && state.history.is_new() && step.view.has_ever_answered(host) {
@@ -178,7 +180,7 @@ impl Clocks {
         if state.is_over(clock, step.settings.resolve_after) {
             self.all.remove(host);
         }
-        if (self.symptom(host)).is_some_and(|own| own.kind == IncidentKind::Disputed) {
+        if (self.symptom(host)).is_some_and(|symptom| symptom.kind == IncidentKind::Disputed) {
             self.disputed.insert(host);
         } else {
             self.disputed.remove(&host);
@@ -190,7 +192,8 @@ impl Clocks {
     fn sweep(&mut self, clock: Clock, resolve_after: Duration) {
         if self.next_sweep <= clock {
             self.next_sweep = clock + MEMORY;
-            self.all.extract(|_, own| own.is_over(clock, resolve_after));
+            self.all
+                .extract(|_, state| state.is_over(clock, resolve_after));
         }
     }
 
@@ -198,19 +201,19 @@ impl Clocks {
     pub fn note_pages(&mut self, open: &[OpenIncident], hosts: &[TargetIndex]) {
         let mut with_services = Vec::new();
         for &host in hosts {
-            if let Some(own) = self
+            if let Some(state) = self
                 .all
                 .get_mut(host)
-                .filter(|own| !own.services.is_empty())
+                .filter(|state| !state.services.is_empty())
             {
-                own.services.forget_pages();
+                state.services.forget_pages();
                 with_services.push(host);
             }
         }
         for open in open.iter().take_while(|_| !with_services.is_empty()) {
             for (host, claim) in open.among(&with_services) {
-                if let Some(own) = self.all.get_mut(host).filter(|_| claim == Claim::Explains) {
-                    own.services.note_page(open, host);
+                if let Some(state) = self.all.get_mut(host).filter(|_| claim == Claim::Explains) {
+                    state.services.note_page(open, host);
                 }
             }
         }
@@ -220,8 +223,8 @@ impl Clocks {
     pub fn note_joined(&mut self, headline: &Headline, hosts: &[TargetIndex]) {
         if headline.kind == IncidentKind::Down && headline.pattern.ticket().is_some() {
             for &host in hosts {
-                if let Some(own) = self.all.get_mut(host) {
-                    own.history.past = Past::NeverAnswered;
+                if let Some(state) = self.all.get_mut(host) {
+                    state.history.past = Past::NeverAnswered;
                 }
             }
         }
@@ -243,9 +246,9 @@ impl Clocks {
 
     /// Renumbers the hosts, and drops the removed ones.
     pub fn follow(&mut self, follow: impl Fn(TargetIndex) -> Option<TargetIndex>) {
-        for (host, own) in self.all.extract(|host, _| follow(host) != Some(host)) {
+        for (host, state) in self.all.extract(|host, _| follow(host) != Some(host)) {
             if let Some(next) = follow(host) {
-                self.all.insert(next, own);
+                self.all.insert(next, state);
             }
         }
         self.disputed = self.disputed.iter().copied().filter_map(follow).collect();

@@ -149,7 +149,7 @@ impl Due {
             .filter(|&host| {
                 self.census
                     .group_of(host)
-                    .is_some_and(|own| groups.contains(&own))
+                    .is_some_and(|group| groups.contains(&group))
             })
             .collect()
     }
@@ -162,32 +162,32 @@ impl Due {
         clock: Clock,
     ) {
         let (fleet, state) = (known.fleet, known.clocks.get(host));
-        let claim = claim.filter(|own| {
-            own.0 != Claim::Explains || known.clocks.unannounced_services(host).next().is_none()
+        let claim = claim.filter(|claim| {
+            claim.0 != Claim::Explains || known.clocks.unannounced_services(host).next().is_none()
         });
         let is_elastic = known.is_elastic(host);
-        let condition = state.map_or(&HostCondition::Well, |own| &own.condition);
+        let condition = state.map_or(&HostCondition::Well, |state| &state.condition);
         let topic = Topic::of_condition(condition);
         let is_heeded = topic
             .as_ref()
-            .is_some_and(|own| !is_elastic || elastic::heeds(fleet, host, own.kind));
+            .is_some_and(|topic| !is_elastic || elastic::heeds(fleet, host, topic.kind));
         let is_explained = matches!(claim, Some((Claim::Explains, _)));
         match topic.zip(state).filter(|_| !is_explained && is_heeded) {
             Some((topic, state)) => self.waiting.note(host, topic, state, clock),
             None => self.waiting.remove(fleet, host, clock),
         }
-        if let Some((own, _)) = self.waiting.hosts.get_mut(&host).zip(claim) {
-            own.need = Need::StillDown;
+        if let Some((candidate, _)) = self.waiting.hosts.get_mut(&host).zip(claim) {
+            candidate.need = Need::StillDown;
         }
-        if let Some(own) = self.waiting.hosts.get_mut(&host).filter(|_| is_elastic) {
-            let is_excused = match own.need {
-                _ if !own.topic.kind.is_outage() => true,
+        if let Some(candidate) = self.waiting.hosts.get_mut(&host).filter(|_| is_elastic) {
+            let is_excused = match candidate.need {
+                _ if !candidate.topic.kind.is_outage() => true,
                 Need::NeverAnswered => true,
                 Need::StillDown => !self.groups.elastic.is_short(group_of(fleet, host)),
                 _ => self.groups.elastic.excuses(known, host),
             };
             if is_excused {
-                (own.need, own.shared) = (Need::Elastic, None);
+                (candidate.need, candidate.shared) = (Need::Elastic, None);
             }
         }
         let history = known.history(host);
@@ -196,7 +196,7 @@ impl Due {
         self.count(
             known,
             host,
-            Occasion::Changed(claim.map(|own| own.1)),
+            Occasion::Changed(claim.map(|claim| claim.1)),
             clock,
         );
         let standing = self.census.standing(host);
@@ -281,8 +281,8 @@ impl Due {
 
     fn advance(&mut self, known: KnownHosts<'_>, hosts: &[TargetIndex], phase: Phase, now: Clock) {
         for &host in hosts {
-            if let Some(own) = self.waiting.hosts.get_mut(&host) {
-                own.phase = phase;
+            if let Some(candidate) = self.waiting.hosts.get_mut(&host) {
+                candidate.phase = phase;
                 self.count(known, host, Occasion::Gathered, now);
             }
         }
@@ -299,19 +299,21 @@ impl Due {
         let hosts = self
             .waiting
             .iter()
-            .filter_map(|(host, own)| match own.phase {
+            .filter_map(|(host, candidate)| match candidate.phase {
                 Phase::Gathering => gathering::end_of(&self.waiting, known, host, role, times),
-                _ if own.need == Need::Elastic => None,
+                _ if candidate.need == Need::Elastic => None,
                 Phase::Gathered => Some(times.now),
-                Phase::Searched if own.shared.is_some() => deadlines::shared_deadline(known, host),
+                Phase::Searched if candidate.shared.is_some() => {
+                    deadlines::shared_deadline(known, host)
+                }
                 Phase::Searched => Some(self.deadlines.deadline(known, host)?.0),
             });
-        let own = [
+        let scope_timers = [
             self.zones.next_timer(times.now),
             self.groups.next_due(times.now),
             self.groups.elastic.next_release(),
         ];
-        self.wake = own
+        self.wake = scope_timers
             .iter()
             .chain(timers)
             .flatten()

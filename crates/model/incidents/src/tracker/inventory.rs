@@ -94,10 +94,16 @@ impl Inventory {
             .as_ref()
             .map_or(Heritage::Records, |_| Heritage::Register);
         let mut register = register.unwrap_or_default();
-        register.add(records.0.iter().map(|(&key, own)| own.entry(key)).collect());
+        register.add(
+            records
+                .0
+                .iter()
+                .map(|(&key, record)| record.entry(key))
+                .collect(),
+        );
         records
             .0
-            .retain(|_, own| own.left.is_none() || !own.is_empty());
+            .retain(|_, record| record.left.is_none() || !record.is_empty());
         Self {
             register,
             records,
@@ -186,21 +192,21 @@ impl Inventory {
                             && fleet.target(host).is_some_and(is_owed)
                 });
         let mut new: Vec<_> = unanswered
-            .map(|own| own.0)
+            .map(|listing| listing.0)
             .chain(added.iter().copied())
             .collect();
         sort(&mut new);
         let mut matches = self.register.recognise(fleet, &mut new, clock);
         new.retain(|&host| has(&added, host));
         // At a start, healthy hosts need no state.
-        matches.retain(|own| {
+        matches.retain(|matched| {
             !is_first
-                || own.is_renamed
-                || !own.has_rested
-                || self.records.0.contains_key(&own.former_key)
+                || matched.is_renamed
+                || !matched.has_rested
+                || self.records.0.contains_key(&matched.former_key)
         });
-        let known: HashSet<_> = matches.iter().map(|own| own.host).collect();
-        self.unjudged.retain(|own| !known.contains(&own.0));
+        let known: HashSet<_> = matches.iter().map(|matched| matched.host).collect();
+        self.unjudged.retain(|listing| !known.contains(&listing.0));
         self.note_moves(step, &matches, unwell);
         let mut returns = Returns::default();
         for found in &matches {
@@ -248,16 +254,23 @@ impl Inventory {
             records,
             ..
         } = self;
-        let renamed = matches.iter().filter(|own| own.is_renamed);
+        let renamed = matches.iter().filter(|matched| matched.is_renamed);
         let renamed: HashMap<_, _> = renamed
-            .filter_map(|own| Some((own.former_key, fleet.key_of(fleet.target(own.host)?))))
+            .filter_map(|matched| {
+                Some((
+                    matched.former_key,
+                    fleet.key_of(fleet.target(matched.host)?),
+                ))
+            })
             .collect();
         moves.extend(renamed.keys().map(|&key| (key, key)));
         moves.retain(|&former, key| {
             let is_unwell = records.0.contains_key(key)
-                || fleet
-                    .find_key(*key)
-                    .is_some_and(|host| unwell.binary_search_by_key(&host, |own| own.0).is_ok());
+                || fleet.find_key(*key).is_some_and(|host| {
+                    unwell
+                        .binary_search_by_key(&host, |listing| listing.0)
+                        .is_ok()
+                });
             *key = renamed.get(key).copied().unwrap_or(*key);
             (is_unwell || step.view.is_known_dead(former)) && fleet.find_key(former).is_none()
         });
@@ -329,7 +342,7 @@ impl Inventory {
             self.records
                 .0
                 .entry(key)
-                .and_modify(|own| own.is_announced = true);
+                .and_modify(|record| record.is_announced = true);
             self.recount = Some(clock);
         }
     }

@@ -69,7 +69,7 @@ impl SavedIncident {
     /// Replaces that member by the hosts that the incident names. Returns whether others may lack.
     fn replace_finding(&mut self, hosts: Option<&SavedHosts>) -> bool {
         let (key, incident) = (finding_key(&self.incident), &mut self.incident);
-        self.affected.retain(|&own| Some(own) != key);
+        self.affected.retain(|&affected| Some(affected) != key);
         if key.is_none() || !self.affected.is_empty() || !self.recovering.is_empty() {
             return false;
         }
@@ -116,7 +116,7 @@ impl SavedIncidents {
                 well_since: open
                     .members
                     .values()
-                    .filter_map(|own| Some((own.key, own.well_since?)))
+                    .filter_map(|member| Some((member.key, member.well_since?)))
                     .collect(),
             }
         };

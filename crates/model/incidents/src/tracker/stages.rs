@@ -266,7 +266,7 @@ impl Stages {
     fn adopt_offers(&mut self, step: &Step<'_>) {
         for offers in self.offers.hear(&self.ledger.offers, self.ledger.clock) {
             for (offer, decision, opened) in self.offers.confirm(&self.facts(step), &offers) {
-                if let Some(at) = self.ledger.adopt(|own| own.id == offer.id) {
+                if let Some(at) = self.ledger.adopt(|headline| headline.id == offer.id) {
                     self.start(step, at, &decision, opened);
                 }
             }
@@ -291,7 +291,7 @@ impl Stages {
         for offer in self.ledger.offers.clone() {
             if let Some(missing) =
                 peers::missing_members(&self.facts(step), &offer, None, &by_address)
-                && let Some(at) = self.ledger.adopt(|own| own.id == offer.id)
+                && let Some(at) = self.ledger.adopt(|headline| headline.id == offer.id)
             {
                 let opened = self.ledger.clock.saturating_sub(step.age_of(offer.opened));
                 let decision = Decision::new(
@@ -399,7 +399,7 @@ impl Stages {
         let groups = decision
             .groups
             .iter()
-            .map(|own| (&*own.name, &own.recipient.labels));
+            .map(|group| (&*group.name, &group.recipient.labels));
         members::add_groups(&mut self.ledger, at, groups);
         let (open, fleet) = (&mut self.ledger.open[at], step.view.fleet());
         members::complete(open, fleet, decision, background, opened, clock);

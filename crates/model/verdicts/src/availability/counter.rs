@@ -48,8 +48,10 @@ impl<'a> PeriodCounter<'a> {
 
     /// Returns a slice that includes every stretch that overlaps `period`.
     fn near(&self, period: &Range<u64>) -> &'a [Stretch] {
-        let first = self.bounds.partition_point(|own| own.end <= period.start);
-        let length = self.bounds[first..].partition_point(|own| own.start < period.end);
+        let first = self
+            .bounds
+            .partition_point(|bound| bound.end <= period.start);
+        let length = self.bounds[first..].partition_point(|bound| bound.start < period.end);
         &self.stretches[first..first + length]
     }
 

@@ -97,7 +97,7 @@ impl CountsByPolicy {
     pub fn edit(&mut self, policy: MassFailurePolicy, edit: impl Fn(&mut HostCounts)) {
         #[cfg(test)]
         super::reference_tests::count_work();
-        let index = self.0.iter().position(|(own, _)| *own == policy);
+        let index = self.0.iter().position(|(known, _)| *known == policy);
         let index = index.unwrap_or_else(|| {
             self.0.reserve_exact(1);
             self.0.push((policy, HostCounts::default()));

@@ -161,8 +161,8 @@ impl Parts {
         let later = checked.iter().rev().take_while(|&&(at, _)| at > now);
         candidates.extend(later.map(|&(_, part)| part));
         for &part in &candidates {
-            if let Some(own) = self.sums.parts.get_mut(&part) {
-                checked.remove(&(std::mem::replace(&mut own.checked, now), part));
+            if let Some(sums) = self.sums.parts.get_mut(&part) {
+                checked.remove(&(std::mem::replace(&mut sums.checked, now), part));
                 checked.insert((now, part));
             }
         }

@@ -24,7 +24,7 @@ struct Host {
 
 impl Host {
     fn has(&self, part: SharedPart) -> bool {
-        self.at.parts().any(|own| own == part)
+        self.at.parts().any(|candidate| candidate == part)
     }
 }
 
@@ -76,13 +76,13 @@ fn update(hosts: &[Host], suspects: &mut Vec<Suspect>, has_died: bool, now: Mome
         });
     }
     suspects.retain_mut(|suspect| {
-        let own = hosts.iter().filter(|host| host.has(suspect.part));
-        suspect.hosts = own.clone().count() as u32;
+        let in_part = hosts.iter().filter(|host| host.has(suspect.part));
+        suspect.hosts = in_part.clone().count() as u32;
         suspect.silent.clear();
-        for host in own.clone().filter(|host| host.reach == Reach::Silent) {
+        for host in in_part.clone().filter(|host| host.reach == Reach::Silent) {
             *suspect.silent.entry(host.at.group).or_default() += 1;
         }
-        count(own, suspect.since, 2).2
+        count(in_part, suspect.since, 2).2
     });
 }
 

@@ -193,7 +193,9 @@ impl Files {
         let loading = SourceState::default();
         // In reverse, so that the first of two equal sources counts.
         let followed = self.sources.iter().rev();
-        let followed: BTreeMap<_, _> = followed.map(|own| (own.wanted_id(), own.id)).collect();
+        let followed: BTreeMap<_, _> = followed
+            .map(|source| (source.wanted_id(), source.id))
+            .collect();
         let groups = LazyCell::new(|| group_progress(current));
         let at_start = current.groups.is_empty().then_some(ReadProgress::Loading);
         let earlier = LazyCell::new(|| EarlierLists::new(before, wanted));

@@ -72,8 +72,10 @@ impl SavedLists {
     ) -> EmptiedLists {
         let json = fs::read(self.folder.join(emptied_name(source))).unwrap_or_default();
         serde_json::from_slice(&json).unwrap_or_else(|_| {
-            let emptied =
-                empty.filter(|list| self.read(source, list).is_some_and(|own| own.count() > 0));
+            let emptied = empty.filter(|list| {
+                self.read(source, list)
+                    .is_some_and(|targets| targets.count() > 0)
+            });
             EmptiedLists::with_targets(emptied.map(|list| list.display().to_string()))
         })
     }

@@ -70,7 +70,7 @@ pub(crate) fn copies_since(events: &Path) -> io::Result<u64> {
     let saved = read_frames::<OwnRanks>(&file(events))?;
     Ok(saved
         .and_then(|mut frames| frames.pop()?)
-        .map_or(0, |own| own.floor))
+        .map_or(0, |ranks| ranks.floor))
 }
 
 impl Ledger {

@@ -254,7 +254,7 @@ fn simulate(seed: u64, size: u8, observers: u8) {
     const EPISODE: u64 = 600 * SECOND;
     const FAULT: Range<u64> = 60 * SECOND..150 * SECOND;
     let (mut world, size) = (ClusterWorld::new(seed, size, observers), usize::from(size));
-    let mut monitors: Vec<_> = (0..size).map(|own| Monitor::new(own, size)).collect();
+    let mut monitors: Vec<_> = (0..size).map(|number| Monitor::new(number, size)).collect();
     let (mut true_downtime, mut deaths, mut spread_before) = ([0; HOSTS], [0; HOSTS], 0.0_f64);
     for episode in 0..6 {
         let victim = world.draw(size as u64) as usize;
@@ -280,15 +280,15 @@ fn simulate(seed: u64, size: u8, observers: u8) {
                 deaths[host] += u64::from(!world.lives[host]);
             }
             world.step();
-            for (own, monitor) in monitors
+            for (number, monitor) in monitors
                 .iter_mut()
                 .enumerate()
-                .filter(|&(own, _)| world.runs(own))
+                .filter(|&(number, _)| world.runs(number))
             {
-                let heard = (0..size).filter(|&other| world.hears(own, other));
+                let heard = (0..size).filter(|&other| world.hears(number, other));
                 monitor.record(
                     START + world.now,
-                    world.verdicts(own),
+                    world.verdicts(number),
                     heard.map(|other| 1_u64 << other).sum(),
                 );
             }
@@ -383,7 +383,7 @@ fn returning_monitor_learns_maintenance_and_changes_of_the_fleet() {
         .into_iter()
         .flat_map(|away| [(away.clone(), false), (away, true)])
     {
-        let mut monitors = [0, 1].map(|own| Monitor::new(own, 2));
+        let mut monitors = [0, 1].map(|number| Monitor::new(number, 2));
         run(&mut monitors, 0..away.end, &away);
         if loses_disk {
             monitors[1] = Monitor::new(1, 2);
@@ -424,7 +424,7 @@ fn returning_monitor_learns_maintenance_and_changes_of_the_fleet() {
 fn damaged_copy_is_fetched_again_with_its_old_incidents() {
     let (window, mut monitors) = (
         START..START + 200 * SECOND,
-        [0, 1].map(|own| Monitor::new(own, 2)),
+        [0, 1].map(|number| Monitor::new(number, 2)),
     );
     let ended = (0..RECENT as u64 + 5).map(|number| {
         let mut incident = incident(&number.to_string());

@@ -41,7 +41,7 @@ pub(super) fn write(
         let shared = headline.labels.iter().map(|(name, value)| {
             // As Prometheus resolves conflicts.
             let mut free = name.clone();
-            while own.iter().any(|(own, _)| *own == free)
+            while own.iter().any(|(name, _)| *name == free)
                 || free == WAVE
                 || free != *name && headline.labels.contains_key(&free)
             {

@@ -64,7 +64,7 @@ impl MatchedNames {
 
     pub fn set_fleet(&mut self, fleet: Arc<Fleet>) {
         for index in fleet.changed_targets(&self.fleet) {
-            let [old, new] = [&self.fleet, &fleet].map(|own| own.target(index)?.address);
+            let [old, new] = [&self.fleet, &fleet].map(|version| version.target(index)?.address);
             if old.zip(new).is_some_and(|(old, new)| old != new) {
                 self.moved.insert(index);
             }
@@ -77,7 +77,7 @@ impl MatchedNames {
         let subjects = rows
             .take_while(|_| has_any)
             .filter_map(|row| self.subject(row));
-        let subjects = subjects.map(|own| (own.key, own)).collect();
+        let subjects = subjects.map(|subject| (subject.key, subject)).collect();
         for (key, old) in std::mem::replace(&mut self.subjects, subjects) {
             if self.subjects.contains_key(&key) {
                 continue;
@@ -156,7 +156,7 @@ impl MatchedNames {
             let [sender, _] = observed.sessions.row(rows, service).identity();
             return is_rival(sender as u32) && (learned.is_some() || !has_joined);
         }
-        let class = fleet.target(target).map(|own| fleet.class_of(own));
+        let class = fleet.target(target).map(|target| fleet.class_of(target));
         let Some(class) = class.filter(|class| class.pinged) else {
             return fleet.services_of(target).any(|(service, _)| {
                 self.doubts(observed.sessions.row_index(service).0, opinion, has_joined)
@@ -182,7 +182,7 @@ impl MatchedNames {
         let (target, service_key) = match service {
             Some(service) => fleet
                 .service(service)
-                .map(|own| (own.target, fleet.service_key(own)))?,
+                .map(|service| (service.target, fleet.service_key(service)))?,
             None => (TargetIndex(row), None),
         };
         let host = fleet.target(target)?;

@@ -66,9 +66,11 @@ impl Excused {
     pub fn histories(&self, observed: &Observed, readings: &[TargetReading<'_>]) -> Vec<u64> {
         let is_whole = |reading: &&TargetReading<'_>| !self.lossy.contains_key(&reading.index);
         let is_enough = 2 * readings.iter().filter(is_whole).count() >= readings.len();
-        let measured = readings.iter().filter(|own| !is_enough || is_whole(own));
+        let measured = readings
+            .iter()
+            .filter(|reading| !is_enough || is_whole(reading));
         measured
-            .map(|own| self.loss(observed, own).pings())
+            .map(|reading| self.loss(observed, reading).pings())
             .collect()
     }
 

@@ -74,14 +74,16 @@ impl GrayFailures {
     pub fn new(mut earlier: SavedPaths, open: &[Arc<Incident>], live: &Live, time: u64) -> Self {
         let lossy = open
             .iter()
-            .filter(|own| own.headline.kind == IncidentKind::Loss);
+            .filter(|incident| incident.headline.kind == IncidentKind::Loss);
         earlier.is_loss_reported = lossy.clone().next().is_some();
-        let lasting = lossy.filter(|own| own.recovered.is_none());
+        let lasting = lossy.filter(|incident| incident.recovered.is_none());
         let mut delays = Delays::default();
         earlier.restore(live, &live.fleet.load_full(), &mut delays, time);
         Self {
             earlier,
-            earlier_scopes: lasting.map(|own| own.headline.scope.clone()).collect(),
+            earlier_scopes: lasting
+                .map(|incident| incident.headline.scope.clone())
+                .collect(),
             delays,
             ..Self::default()
         }
@@ -132,8 +134,8 @@ impl GrayFailures {
         let readings = sample(overview, hosts);
         match kind {
             IncidentKind::Slow => {
-                let own: Vec<_> = readings.iter().map(|reading| reading.index).collect();
-                self.delays.date(&own, edge)
+                let observed_hosts: Vec<_> = readings.iter().map(|reading| reading.index).collect();
+                self.delays.date(&observed_hosts, edge)
             }
             IncidentKind::Loss => {
                 let interval = median(readings.iter().map(|reading| reading.class.interval))?;
@@ -258,11 +260,11 @@ impl GrayFailures {
                 losing.push((host, pings));
             }
             let is_doubtful = pings != history.pings() && pings.count_ones() < 2;
-            let of_loss = loss::condition(history, false, time).map(|own| {
+            let of_loss = loss::condition(history, false, time).map(|condition| {
                 if is_doubtful {
                     HostCondition::Improving
                 } else {
-                    own
+                    condition
                 }
             });
             let condition = of_loss.or(match (reading.mtu(), slowness) {
@@ -336,12 +338,14 @@ fn without_evidence(overview: &Overview<'_>, troubled: &[TargetIndex]) -> Vec<Ta
 
 /// Returns the hosts of the whole fleet that get no pings, or that only other monitors observe.
 fn not_pinged(overview: &Overview<'_>) -> Vec<TargetIndex> {
-    let own = &overview.own.fleet;
-    if !overview.is_shared() && own.classes.iter().all(|class| class.pinged) {
+    let own_fleet = &overview.own.fleet;
+    if !overview.is_shared() && own_fleet.classes.iter().all(|class| class.pinged) {
         return Vec::new();
     }
     let mut is_pinged = vec![false; overview.fleet.targets.len()];
-    let pinged = own.iter().filter(|(_, target)| own.class_of(target).pinged);
+    let pinged = own_fleet
+        .iter()
+        .filter(|(_, target)| own_fleet.class_of(target).pinged);
     for host in pinged.filter_map(|(host, _)| overview.in_whole(host)) {
         is_pinged[host.get()] = true;
     }

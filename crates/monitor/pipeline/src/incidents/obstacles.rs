@@ -36,9 +36,14 @@ impl Obstacles {
     pub fn before(&self, address: IpAddr) -> Option<String> {
         let networks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let present = networks.first()?;
-        let link = networks
-            .iter()
-            .find_map(|own| own.link(own.routes.path(own.routes.path_to(address)?).interface));
+        let link = networks.iter().find_map(|network| {
+            network.link(
+                network
+                    .routes
+                    .path(network.routes.path_to(address)?)
+                    .interface,
+            )
+        });
         match link.filter(|link| !works(present, &link.name)) {
             Some(link) => Some(format!("{} is down", link.name)),
             None => present

@@ -32,7 +32,7 @@ pub fn write(
     let path = folder.join(NAME);
     let mut journal = written
         .take()
-        .filter(|own| !own.is_bloated(state) && path.exists());
+        .filter(|journal| !journal.is_bloated(state) && path.exists());
     if let Some(earlier) = journal.take() {
         let mut file = BufWriter::new(File::options().append(true).open(path)?);
         journal = Some(earlier.append(state, &mut file)?);

@@ -115,9 +115,10 @@ impl SavedPaths {
             let gap = fleet
                 .target(target)
                 .filter(|_| !self.is_loss_reported)
-                .map_or(0, |own| {
+                .map_or(0, |target| {
                     age.saturating_sub(RESTART_TIME)
-                        .div_duration_f64(fleet.class_of(own).interval) as u32
+                        .div_duration_f64(fleet.class_of(target).interval)
+                        as u32
                 });
             delays.rises.extend(path.rise.map(|rise| (target, rise)));
             let observed = &live.observed;

@@ -87,8 +87,8 @@ impl OpenIncidents {
 /// Returns the open incidents of the last run, and the last ones that ended, the oldest first.
 pub async fn read(folder: &Path) -> (Option<OpenIncidents>, Vec<Arc<Incident>>) {
     let open = FILE.read(folder, |json| OpenIncidents::parse(&json));
-    let own = folder.to_owned();
-    let ended = disk::with_timeout(move || archive::find(&own, 0, RECENT, |_| true));
+    let owned_folder = folder.to_owned();
+    let ended = disk::with_timeout(move || archive::find(&owned_folder, 0, RECENT, |_| true));
     let (mut open, ended, register) = tokio::join!(open, ended, register_file::read(folder));
     if let Some((open, register)) = open.as_mut().zip(register) {
         open.incidents.set_register(register);

@@ -49,7 +49,9 @@ impl UnsignedVetoes {
             }
             let voters_with = |evidence| {
                 let monitors = board.monitors_with(evidence, key).iter();
-                monitors.filter(|&own| host.voters.contains(own)).collect()
+                monitors
+                    .filter(|&monitor| host.voters.contains(monitor))
+                    .collect()
             };
             let Some(state) = (host.veto).overrule(voters_with, last.overruled.contains(&key))
             else {

@@ -136,7 +136,7 @@ impl<'a> LiveView<'a> {
 
     /// Returns the condition of a host that answers, and whose services live: its worst symptom, or else what is suspected.
     fn of_responsive(&self, host: TargetIndex, verdict: Verdict) -> HostCondition {
-        let own = if self.flapping.contains(&host) {
+        let local = if self.flapping.contains(&host) {
             Some(self.symptom(IncidentKind::Flapping, None))
         } else if verdict.state() == State::Overloaded {
             Some(self.symptom(IncidentKind::Slow, Some(verdict)))
@@ -145,11 +145,13 @@ impl<'a> LiveView<'a> {
                 .contains(&host)
                 .then(|| self.symptom(IncidentKind::Disputed, None))
         };
-        match (self.gray.conditions.get(&host), own) {
-            (Some(HostCondition::Symptom(gray)), Some(own)) if own.kind <= gray.kind => {
-                HostCondition::Symptom(own)
+        match (self.gray.conditions.get(&host), local) {
+            (Some(HostCondition::Symptom(gray)), Some(symptom)) if symptom.kind <= gray.kind => {
+                HostCondition::Symptom(symptom)
             }
-            (None | Some(HostCondition::Suspect(_)), Some(own)) => HostCondition::Symptom(own),
+            (None | Some(HostCondition::Suspect(_)), Some(symptom)) => {
+                HostCondition::Symptom(symptom)
+            }
             (gray, _) => gray.cloned().unwrap_or(HostCondition::Well),
         }
     }
@@ -183,7 +185,7 @@ impl<'a> LiveView<'a> {
                     .overview
                     .fleet
                     .target(host)
-                    .and_then(|own| own.address)
+                    .and_then(|target| target.address)
                     .is_some_and(|at| self.outages.is_down(at.ip()))
             {
                 return HostCondition::Silent;
@@ -254,18 +256,19 @@ impl FleetView for LiveView<'_> {
     }
 
     fn has_answered(&self, host: TargetIndex) -> bool {
-        let own = self.overview.reading(host);
-        own.is_none_or(|own| !own.class.pinged || own.opinion().is_up())
+        let reading = self.overview.reading(host);
+        reading.is_none_or(|reading| !reading.class.pinged || reading.opinion().is_up())
     }
 
     fn has_ever_answered(&self, host: TargetIndex) -> bool {
         let is_up = self.overview.verdict(host).state().is_up();
-        is_up || (self.overview.reading(host)).is_some_and(|own| own.pongs() > 0)
+        is_up || (self.overview.reading(host)).is_some_and(|reading| reading.pongs() > 0)
     }
 
     fn is_unannounced_elsewhere(&self, host: TargetIndex) -> bool {
         let (fleet, board) = (&self.overview.fleet, &self.live.incidents);
-        (fleet.target(host)).is_some_and(|own| board.is_unannounced_elsewhere(fleet.key_of(own)))
+        (fleet.target(host))
+            .is_some_and(|target| board.is_unannounced_elsewhere(fleet.key_of(target)))
     }
 
     fn has_older_peer(&self) -> bool {
@@ -277,8 +280,8 @@ impl FleetView for LiveView<'_> {
     }
 
     fn missed_by(&self, host: TargetIndex) -> Option<Arc<str>> {
-        let own = self.overview.reading(host)?;
-        self.live.published.disputes.missed_by(own.index)
+        let reading = self.overview.reading(host)?;
+        self.live.published.disputes.missed_by(reading.index)
     }
 
     fn lossy_scopes(&self) -> &[Vec<TargetIndex>] {

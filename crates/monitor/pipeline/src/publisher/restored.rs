@@ -69,7 +69,7 @@ impl Publisher {
                     && self
                         .fleet
                         .services_of(host)
-                        .any(|(own, _)| is_ambiguous(own))
+                        .any(|(service, _)| is_ambiguous(service))
             }
         }
     }

@@ -37,7 +37,9 @@ impl Publisher {
             .target(index)
             .and_then(|target| self.cluster.as_ref()?.find(fleet.key_of(target)));
         match row.map(|row| TargetOrService::of_row(row, &self.live)) {
-            Some(TargetOrService::Target(own)) => self.live.published.causes.complete(own, cause),
+            Some(TargetOrService::Target(target)) => {
+                self.live.published.causes.complete(target, cause)
+            }
             _ => cause,
         }
     }

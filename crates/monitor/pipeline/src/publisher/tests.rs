@@ -352,10 +352,13 @@ fn end_of_many_failures_is_published_without_a_further_verdict() {
 fn many_failures_are_published_after_a_pause_and_at_the_end() {
     let mut publisher = publisher_with_200_dead_groups();
     let start = clock::monotonic();
-    let shown_after = |own: &mut Publisher, hours| {
-        own.suspects
-            .publish(&own.live, &own.fleet, start + Duration::from_hours(hours));
-        own.live.published.mass_failures.load().len()
+    let shown_after = |publisher: &mut Publisher, hours| {
+        publisher.suspects.publish(
+            &publisher.live,
+            &publisher.fleet,
+            start + Duration::from_hours(hours),
+        );
+        publisher.live.published.mass_failures.load().len()
     };
     assert_eq!(shown_after(&mut publisher, 0), 200);
     publisher.publish(opinions(0..10, State::Up, 3));

@@ -38,7 +38,7 @@ pub struct AddedTargets {
 impl AddedTargets {
     pub async fn read(folder: &Path) -> Self {
         let read = FILE.read(folder, |json| {
-            FILE.parse_json(&json, |own: &Self| own.format)
+            FILE.parse_json(&json, |saved: &Self| saved.format)
         });
         read.await.unwrap_or_default()
     }

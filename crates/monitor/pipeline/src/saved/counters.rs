@@ -460,7 +460,9 @@ fn write(
     let counters = exporter.metrics.group_counters();
     for (number, group) in fleet.groups.iter().enumerate() {
         // Another fleet may just have taken its place.
-        let counters = counters.get(number).filter(|own| own.name == group.name);
+        let counters = counters
+            .get(number)
+            .filter(|counters| counters.name == group.name);
         let totals = counters.map(GroupCounters::totals).unwrap_or_default();
         let rtt = received.rtt.get(number).copied().unwrap_or_default();
         let group = Record::Group(&group.name, totals, rtt.buckets, rtt.sum_ns);

@@ -138,7 +138,13 @@ impl StateSaver {
     }
 
     fn writer(&self, save: Save) -> Box<dyn FnOnce() -> io::Result<()> + Send> {
-        let own = self.clone();
-        Box::new(move || save(&own.exporter, own.earlier.upgrade().as_deref(), &own.folder))
+        let saver = self.clone();
+        Box::new(move || {
+            save(
+                &saver.exporter,
+                saver.earlier.upgrade().as_deref(),
+                &saver.folder,
+            )
+        })
     }
 }

@@ -239,7 +239,7 @@ impl SavedVerdicts {
             targets: LazyList(|| {
                 let missing = earlier
                     .iter()
-                    .flat_map(|own| own.missing_in(&snapshot.fleet));
+                    .flat_map(|saved| saved.missing_in(&snapshot.fleet));
                 Self::current(&snapshot, &exporter.live.observed).chain(missing)
             }),
             mass_failures: snapshot.mass_failures().to_vec(),

@@ -142,7 +142,7 @@ fn emptied_lists(
     let empty = metrics.files.empty_groups();
     let fixed = groups
         .iter()
-        .filter(|own| !own.gone && own.min_up.is_none() && !empty.contains_key(&*own.name));
+        .filter(|group| !group.gone && group.min_up.is_none() && !empty.contains_key(&*group.name));
     let faults = fixed.flat_map(|Group { name, .. }| {
         let lists = emptied.remove(&**name).unwrap_or_default();
         lists.into_iter().map(move |(_, list)| {
@@ -192,7 +192,9 @@ fn each_emptied_list_is_named_for_an_hour_unless_its_group_is_elastic_or_empty()
     }
     let texts = |minute| {
         let subjects = emptied_lists(&metrics, &groups, at(minute)).into_keys();
-        let by_id: BTreeMap<_, _> = subjects.map(|own| (own.id, own.title)).collect();
+        let by_id: BTreeMap<_, _> = subjects
+            .map(|subject| (subject.id, subject.title))
+            .collect();
         by_id.into_values().collect::<Vec<_>>()
     };
     assert_eq!(texts(159).len(), 2);

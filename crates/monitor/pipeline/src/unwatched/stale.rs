@@ -43,12 +43,15 @@ impl StaleAddresses {
         let open = incidents
             .open
             .iter()
-            .map(|own| &own.headline)
-            .filter(|own| own.kind == IncidentKind::Unwatched);
-        let open = open.filter_map(|own| {
+            .map(|incident| &incident.headline)
+            .filter(|headline| headline.kind == IncidentKind::Unwatched);
+        let open = open.filter_map(|headline| {
             Some((
-                own.scope.finding().filter(|id| id.starts_with(CAUSE))?,
-                &own.labels,
+                headline
+                    .scope
+                    .finding()
+                    .filter(|id| id.starts_with(CAUSE))?,
+                &headline.labels,
             ))
         });
         let open: BTreeMap<_, _> = open.collect();
@@ -67,7 +70,10 @@ impl StaleAddresses {
             let known = open
                 .iter()
                 .find(|(_, labels)| labels.iter().all(|(name, value)| has(name, value)));
-            let (id, verdict) = (known.map_or(&*free, |own| own.0), overview.verdict(host));
+            let (id, verdict) = (
+                known.map_or(&*free, |entry| entry.0),
+                overview.verdict(host),
+            );
             let finding = findings.entry(id).or_insert_with(|| {
                 let group = [("group".into(), fleet.group_of(target).name.clone())];
                 let name = format!("{}/{}", group[0].1, target.label());
@@ -90,13 +96,13 @@ impl StaleAddresses {
             let answers = verdict.state().is_up() || verdict.state() == State::Zombie;
             finding.is_explained &= !answers || now < since.max(verdict.since()) + UNWATCHED_AFTER;
         }
-        let describe = |own: Finding| Finding {
+        let describe = |finding: Finding| Finding {
             summary: format!(
                 "DNS no longer knows {}, such as {}; pings go to the last address",
-                text::hosts(own.targets.len() as u32),
-                own.summary
+                text::hosts(finding.targets.len() as u32),
+                finding.summary
             ),
-            ..own
+            ..finding
         };
         findings.into_values().map(describe).collect()
     }

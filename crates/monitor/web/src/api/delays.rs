@@ -222,7 +222,11 @@ fn scan(overview: &Overview<'_>, filter: &DelayFilter) -> Result<DelayReport, Pr
     let mut groups = vec![Samples::default(); fleet.groups.len()];
     let (mut slowest, mut lossiest) = (Worst::default(), Worst::default());
     let topology = &overview.own.live.incidents.settings.load_full().topology;
-    let is_level = |level: &String| labels.as_ref().is_some_and(|own| own.uses_label(level));
+    let is_level = |level: &String| {
+        labels
+            .as_ref()
+            .is_some_and(|matchers| matchers.uses_label(level))
+    };
     let finest = topology.iter().rposition(is_level);
     let levels = finest
         .filter(|_| matcher.group.is_none())

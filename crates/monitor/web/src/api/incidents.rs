@@ -289,7 +289,7 @@ fn gray_failure(reading: &TargetReading<'_>) -> Option<String> {
     let texts: Vec<_> = [loss, mtu, slow]
         .iter()
         .flatten()
-        .map(|own| own.text(reading.class.probe.measures_server()))
+        .map(|measurement| measurement.text(reading.class.probe.measures_server()))
         .collect();
     (reading.verdict.state() == State::Up && !texts.is_empty()).then(|| texts.join("; "))
 }

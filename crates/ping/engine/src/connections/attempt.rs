@@ -292,9 +292,9 @@ impl Attempt {
         };
         let rtt = match elapsed.stalled {
             0 => elapsed.total,
-            own => elapsed
+            stalled => elapsed
                 .total
-                .saturating_sub(own)
+                .saturating_sub(stalled)
                 .max(self.handshake(elapsed).unwrap_or(0)),
         };
         Some(if rtt <= elapsed.timeout {
@@ -319,7 +319,7 @@ impl Attempt {
                 .connection
                 .stream()
                 .local_addr()
-                .is_ok_and(|own| own == self.to)
+                .is_ok_and(|local| local == self.to)
     }
 
     /// Returns the result if no connection is established. A target that has sent a redirect lives, whatever the next server does.

@@ -106,7 +106,7 @@ impl Worker {
         let (batches, inbox) = mpsc::channel();
         let (outbox, reports) = mpsc::channel();
         let waker = Waker::new()?;
-        let mut own = WorkerThread {
+        let mut worker = WorkerThread {
             probe,
             dialer: Dialer::new()?,
             recorder,
@@ -128,7 +128,7 @@ impl Worker {
                 let _ = outbox.send(ended);
                 prober.iter().for_each(Waker::wake);
             };
-            if let Err(error) = own.run(&inbox, &woken, |ended| report(Ok(ended))) {
+            if let Err(error) = worker.run(&inbox, &woken, |ended| report(Ok(ended))) {
                 report(Err(error));
             }
         })?;

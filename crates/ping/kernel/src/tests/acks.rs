@@ -150,26 +150,32 @@ impl Session {
 fn routine_beat_gets_the_bytes_that_the_socket_would_send() {
     let mut session = Session::new();
     let detailed = beat(11).ack_expecting(PERMIT.interval, PERMIT.timeout);
-    session.each(|own| assert_eq!(own.deliver(), Some(own.frame_of(detailed))));
-    session.each(|own| {
-        (own.beat, own.key) = (beat(11).with_ack(true), keys()[1]);
-        own.kernel.table.hosts()[1].set_beat_key(Some(own.key.fingerprint()));
-        assert_eq!(own.deliver(), Some(own.frame_of(own.beat.ack())));
-        assert_eq!(own.row(1).newest_beat().seq, 11);
+    session.each(|session| assert_eq!(session.deliver(), Some(session.frame_of(detailed))));
+    session.each(|session| {
+        (session.beat, session.key) = (beat(11).with_ack(true), keys()[1]);
+        session.kernel.table.hosts()[1].set_beat_key(Some(session.key.fingerprint()));
+        assert_eq!(
+            session.deliver(),
+            Some(session.frame_of(session.beat.ack()))
+        );
+        assert_eq!(session.row(1).newest_beat().seq, 11);
     });
-    session.each(|own| {
-        own.hop.vlan = 7;
-        let with_restored_tag = own.deliver();
-        own.frame.vlan = vec![0x8100];
+    session.each(|session| {
+        session.hop.vlan = 7;
+        let with_restored_tag = session.deliver();
+        session.frame.vlan = vec![0x8100];
         assert_eq!(
             with_restored_tag,
-            (!own.is_tc).then(|| own.frame_of(detailed))
+            (!session.is_tc).then(|| session.frame_of(detailed))
         );
     });
     // At TC, a tag that is still in the frame is a second one.
-    session.each(|own| {
-        (own.frame.vlan, own.hop.vlan) = (vec![0x8100], 7);
-        assert_eq!(own.deliver(), (!own.is_tc).then(|| own.frame_of(detailed)));
+    session.each(|session| {
+        (session.frame.vlan, session.hop.vlan) = (vec![0x8100], 7);
+        assert_eq!(
+            session.deliver(),
+            (!session.is_tc).then(|| session.frame_of(detailed))
+        );
     });
     assert_eq!(
         session.kernel.counters().fates().beats[BeatFate::Ok as usize],
@@ -186,46 +192,58 @@ fn routine_beat_gets_the_bytes_that_the_socket_would_send() {
 fn every_other_beat_is_left_to_the_socket() {
     type Change = fn(&mut Session);
     let cases: [(&str, Change); _] = [
-        ("forged", |own| own.key = Key::from_bytes([9; 16])),
-        ("another key", |own| own.key = keys()[1]),
-        ("a repeat", |own| own.beat.seq = 10),
-        ("a replay", |own| own.beat.seq = 9),
-        ("a query", |own| own.beat.seq = 0),
-        ("the socket's turn", |own| {
-            own.row(1).assign_service(WHO);
-            own.row(1).open_session(&beat(SOCKET_ACK_PERIOD - 1), now());
-            own.beat.seq = SOCKET_ACK_PERIOD;
+        ("forged", |session| session.key = Key::from_bytes([9; 16])),
+        ("another key", |session| session.key = keys()[1]),
+        ("a repeat", |session| session.beat.seq = 10),
+        ("a replay", |session| session.beat.seq = 9),
+        ("a query", |session| session.beat.seq = 0),
+        ("the socket's turn", |session| {
+            session.row(1).assign_service(WHO);
+            session
+                .row(1)
+                .open_session(&beat(SOCKET_ACK_PERIOD - 1), now());
+            session.beat.seq = SOCKET_ACK_PERIOD;
         }),
-        ("another sender", |own| own.beat.epoch += 1),
-        ("another service", |own| own.beat.sent += 1),
-        ("another timeout", |own| own.beat.session = 1_000),
-        ("a failure", |own| own.beat = own.beat.with_failure()),
-        ("a restart", |own| own.beat = own.beat.with_restart(1)),
-        ("another flag", |own| own.beat.flags |= 16),
-        ("an ack", |own| own.beat = own.beat.ack()),
-        ("a closed session", |own| own.row(1).close_session()),
-        ("a reused row", |own| own.row(1).set_identity([1, 2])),
-        ("no permit", |own| own.permit(None)),
-        ("an expired session", |own| {
-            own.permit(Some(AckPermit {
+        ("another sender", |session| session.beat.epoch += 1),
+        ("another service", |session| session.beat.sent += 1),
+        ("another timeout", |session| session.beat.session = 1_000),
+        ("a failure", |session| {
+            session.beat = session.beat.with_failure();
+        }),
+        ("a restart", |session| {
+            session.beat = session.beat.with_restart(1);
+        }),
+        ("another flag", |session| session.beat.flags |= 16),
+        ("an ack", |session| session.beat = session.beat.ack()),
+        ("a closed session", |session| session.row(1).close_session()),
+        ("a reused row", |session| {
+            session.row(1).set_identity([1, 2]);
+        }),
+        ("no permit", |session| session.permit(None)),
+        ("an expired session", |session| {
+            session.permit(Some(AckPermit {
                 timeout: 1,
                 ..PERMIT
             }));
         }),
-        ("another source", |own| {
-            own.frame.source.set_ip(own.frame.destination.ip());
+        ("another source", |session| {
+            session.frame.source.set_ip(session.frame.destination.ip());
         }),
-        ("no raw frames", |own| own.row(0).set_hop(HopIndex(2))),
-        ("an unresolved neighbour", |own| own.hop = Hop::default()),
-        ("another link", |own| own.frame.macs[0][5] = 3),
-        ("another VLAN", |own| own.frame.vlan = vec![0x8100]),
-        ("a gap", |own| own.beat.seq = 12),
+        ("no raw frames", |session| {
+            session.row(0).set_hop(HopIndex(2));
+        }),
+        ("an unresolved neighbour", |session| {
+            session.hop = Hop::default();
+        }),
+        ("another link", |session| session.frame.macs[0][5] = 3),
+        ("another VLAN", |session| session.frame.vlan = vec![0x8100]),
+        ("a gap", |session| session.beat.seq = 12),
     ];
     let mut session = Session::new();
     for (what, change) in cases {
-        session.each(|own| {
-            change(own);
-            assert_eq!(own.deliver(), None, "{what}");
+        session.each(|session| {
+            change(session);
+            assert_eq!(session.deliver(), None, "{what}");
         });
     }
 }
@@ -234,11 +252,11 @@ fn every_other_beat_is_left_to_the_socket() {
 #[ignore = "needs root"]
 fn acks_need_a_running_lease() {
     let mut session = Session::without_lease();
-    session.each(|own| assert_eq!(own.deliver(), None, "before the first turn"));
+    session.each(|session| assert_eq!(session.deliver(), None, "before the first turn"));
     session.renew(now() - 1_000_000_000);
-    session.each(|own| assert_eq!(own.deliver(), None, "a second after the last turn"));
+    session.each(|session| assert_eq!(session.deliver(), None, "a second after the last turn"));
     session.renew(now() + HOUR);
-    session.each(|own| assert!(own.deliver().is_some()));
+    session.each(|session| assert!(session.deliver().is_some()));
     session.lease = None;
-    session.each(|own| assert_eq!(own.deliver(), None, "after the stop"));
+    session.each(|session| assert_eq!(session.deliver(), None, "after the stop"));
 }

@@ -202,7 +202,7 @@ fn services_are_found_in_pages_that_are_added_later() {
 #[ignore = "needs root"]
 fn beats_and_junk_for_another_monitor_pass() {
     let mut monitor = BeatReceiver::new();
-    let elsewhere = ["198.18.9.1/32", "fd00::9/128"].map(|own| own.parse().unwrap());
+    let elsewhere = ["198.18.9.1/32", "fd00::9/128"].map(|network| network.parse().unwrap());
     monitor.kernel.set_addresses(elsewhere.into_iter()).unwrap();
     monitor.row().open_session(&beat(1), now());
     let packet = beat(2).encode(&keys()[0]);
@@ -215,7 +215,7 @@ fn beats_and_junk_for_another_monitor_pass() {
     }
     assert_eq!(monitor.beats(), BeatFates::default());
 
-    let own = ends().map(|(own, _)| own.ip().into());
+    let own = ends().map(|(address, _)| address.ip().into());
     monitor.kernel.set_addresses(own.into_iter()).unwrap();
     assert_eq!(monitor.run(&packet), [XDP_DROP; 2]);
 }

@@ -149,9 +149,9 @@ impl<'a> IpPacket<'a> {
     /// Returns where the checksum of UDP or ICMP is, and then that of an IPv4 header.
     pub fn checksums(&self) -> Vec<usize> {
         let [ip, content] = self.at;
-        let own = content + if self.protocol == 17 { 6 } else { 2 };
+        let transport = content + if self.protocol == 17 { 6 } else { 2 };
         let header = self.source.is_ipv4().then_some(ip + 10);
-        [own].into_iter().chain(header).collect()
+        [transport].into_iter().chain(header).collect()
     }
 }
 

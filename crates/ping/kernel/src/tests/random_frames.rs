@@ -175,9 +175,9 @@ fn is_as_expected<F: Copy>(
 ) -> bool {
     let is_untouched = action == XDP_PASS && counted.iter().all(|&count| count == 0);
     let is_consumed = |fate| {
-        let own = place(fate);
+        let position = place(fate);
         let mut all = counted.iter().enumerate();
-        action == XDP_DROP && all.all(|(i, &count)| count == u64::from(i == own))
+        action == XDP_DROP && all.all(|(i, &count)| count == u64::from(i == position))
     };
     match expected {
         FrameFate::Foreign => is_untouched,

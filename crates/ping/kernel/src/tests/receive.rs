@@ -400,7 +400,7 @@ fn flood_is_dropped_and_counted_except_for_a_few() {
 #[ignore = "needs root"]
 fn forwarded_packets_to_the_same_port_number_pass() {
     let mut monitor = PongReceiver::new();
-    let elsewhere = ["198.18.9.1/32", "fd00::9/128"].map(|own| own.parse().unwrap());
+    let elsewhere = ["198.18.9.1/32", "fd00::9/128"].map(|network| network.parse().unwrap());
     monitor.kernel.set_addresses(elsewhere.into_iter()).unwrap();
     for target in 0..2 {
         let for_another_monitor = frame(&Message {

@@ -38,9 +38,9 @@ impl Parents<'_> {
     /// Returns whether a dead target may have fallen silent together with parents that were pinged later. A live parent answers within
     /// two of its intervals, and the target's missed pings keep counting only while a parent answers.
     pub(crate) fn may_have_died_with_parents(&self, dead: PingState, class: ClassIndex) -> bool {
-        let own = &self.context.fleet.classes[class.get()];
-        let further = dead.missed.saturating_sub(own.policy.dead_after);
-        let dead_for = own.interval.saturating_mul(further);
+        let dead_class = &self.context.fleet.classes[class.get()];
+        let further = dead.missed.saturating_sub(dead_class.policy.dead_after);
+        let dead_for = dead_class.interval.saturating_mul(further);
         let mut parents = self.context.fleet.parents(class).iter().flatten();
         parents.any(|&parent| {
             let class = self.context.row(parent).class();

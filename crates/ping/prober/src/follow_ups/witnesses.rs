@@ -152,7 +152,7 @@ impl Witnesses {
         }
         let sightings = sightings.as_ref()?;
         let testimony = self.reports_on(target);
-        let own = context
+        let listed = context
             .fleet
             .target(target)
             .filter(|_| !sightings.is_empty());
@@ -160,7 +160,7 @@ impl Witnesses {
         testimony.hear_mesh(
             flight.seq,
             flight.at,
-            own.and_then(|own| sightings.get(&context.fleet.key_of(own))),
+            listed.and_then(|listed| sightings.get(&context.fleet.key_of(listed))),
         );
         if was_reached {
             return None;

@@ -96,7 +96,7 @@ impl Heartbeats {
         let row = number.map(|number| sessions.row(rows, number));
         let mut answer = self.answer(beat, fate, number.zip(row));
         if let Some(number) = number.filter(|_| is_query) {
-            answer = answer.map(|own| state_query::with_state(own, sessions.state(number)));
+            answer = answer.map(|ack| state_query::with_state(ack, sessions.state(number)));
         }
         (fate, answer)
     }
@@ -275,8 +275,8 @@ impl Heartbeats {
             return false;
         };
         // Another host must not silence a bound service by using the same name.
-        let own = number.and_then(|number| self.get(number));
-        if own.is_some_and(|own| own.beats_from == BeatsFrom::Target) {
+        let service = number.and_then(|number| self.get(number));
+        if service.is_some_and(|service| service.beats_from == BeatsFrom::Target) {
             return false;
         }
         let row = sessions.row(rows, other);

@@ -51,7 +51,7 @@ impl Heartbeats {
     ) -> Option<HeardBeat> {
         let number = self.find_for_peer(told.identity)?;
         let own = self.newest_beat(number, rows, sessions, now);
-        if own.is_some_and(|own| own.has_failed) == told.has_failed {
+        if own.is_some_and(|newest| newest.has_failed) == told.has_failed {
             return None;
         }
         if let Some(own) = own

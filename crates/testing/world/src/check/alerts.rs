@@ -58,7 +58,7 @@ impl Alert<'_> {
     pub fn evidence_window(&self, truth: &Truth<'_>) -> Seconds {
         let window = 64 * 5;
         let recent = truth.during(before(self.written, window + DETECTION));
-        let mut down: Vec<_> = recent.map(|own| own.maybe_down & self.scope).collect();
+        let mut down: Vec<_> = recent.map(|facts| facts.maybe_down & self.scope).collect();
         down.insert(0, 0);
         let gaps = down
             .windows(2)
@@ -119,21 +119,21 @@ impl Alert<'_> {
     /// Returns the hosts that its first message may count.
     pub fn suspects(&self, truth: &Truth<'_>) -> Set {
         self.hosts
-            & truth.believed(self.written, self.evidence_window(truth), |own| {
-                self.may_have_symptom(own)
+            & truth.believed(self.written, self.evidence_window(truth), |facts| {
+                self.may_have_symptom(facts)
             })
     }
 
     /// Returns the hosts that have shown its symptom for so long that they must have a verdict.
     pub fn detected(&self, truth: &Truth<'_>, now: Seconds) -> Set {
-        truth.always(before(now, DETECTION), |own| {
+        truth.always(before(now, DETECTION), |facts| {
             // A host that is down cannot show that its service has stopped.
             let hidden = if self.is_about_hosts() {
                 0
             } else {
-                own.maybe_down
+                facts.maybe_down
             };
-            self.have_symptom(own) & own.accountable() & !hidden
+            self.have_symptom(facts) & facts.accountable() & !hidden
         })
     }
 
@@ -175,7 +175,7 @@ impl Alert<'_> {
                 .iter()
                 .rev()
                 .take(quiet as usize)
-                .fold(0, |all, own| all | own);
+                .fold(0, |all, hosts| all | hosts);
             hosts &= !facts.excused & !facts.unrecognised;
         }
         hosts

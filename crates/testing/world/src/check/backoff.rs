@@ -23,21 +23,21 @@ pub fn hosts(truth: &Truth<'_>, alerts: &[Alert<'_>]) -> Vec<Set> {
     for is_unwatched in [false, true] {
         let pages = alerts
             .iter()
-            .filter(|own| own.is_page() && (own.notice.kind == "unwatched") == is_unwatched);
+            .filter(|alert| alert.is_page() && (alert.notice.kind == "unwatched") == is_unwatched);
         let mut pages: Vec<_> = pages
-            .map(|own| (own.written, own.suspects(truth)))
+            .map(|alert| (alert.written, alert.suspects(truth)))
             .collect();
         pages.sort_unstable();
         for group in IN_GROUP.into_iter().chain([spare]) {
-            let own = pages.iter().filter(|(_, hosts)| hosts & group != 0);
-            let of_silent_hosts = own.clone().filter(|&&(time, hosts)| {
-                let dead = truth.always(before(time, DETECTION), |own| {
-                    own.dead & !own.maybe_hidden()
+            let of_group = pages.iter().filter(|(_, hosts)| hosts & group != 0);
+            let of_silent_hosts = of_group.clone().filter(|&&(time, hosts)| {
+                let dead = truth.always(before(time, DETECTION), |facts| {
+                    facts.dead & !facts.maybe_hidden()
                 });
                 hosts & group & !dead != 0
             });
             let of_silent_hosts: Vec<_> = of_silent_hosts.map(|&(time, _)| time).collect();
-            let times: Vec<_> = own.map(|&(time, _)| time).collect();
+            let times: Vec<_> = of_group.map(|&(time, _)| time).collect();
             for run in times
                 .windows(PAGES)
                 .filter(|run| run[PAGES - 1] <= run[0] + PAGES_WITHIN)
@@ -70,17 +70,20 @@ fn end(truth: &Truth<'_>, group: Set, start: Seconds, pages: &[Seconds]) -> Seco
 
 /// Returns the hosts that have failed between two seconds, or whose failure has begun to show.
 fn deaths(old: &Facts, new: &Facts) -> Set {
-    let symptoms = |own: &Facts| {
-        let shown =
-            own.watched & !own.excused & !own.restarting & !own.relisted & !own.maybe_hidden();
+    let symptoms = |facts: &Facts| {
+        let shown = facts.watched
+            & !facts.excused
+            & !facts.restarting
+            & !facts.relisted
+            & !facts.maybe_hidden();
         [
-            own.maybe_down,
-            own.maybe_unwatched,
-            own.dead,
-            own.maybe_unwell() & shown,
+            facts.maybe_down,
+            facts.maybe_unwatched,
+            facts.dead,
+            facts.maybe_unwell() & shown,
         ]
         .into_iter()
-        .chain(own.stopped)
+        .chain(facts.stopped)
     };
     symptoms(old)
         .zip(symptoms(new))

@@ -36,32 +36,33 @@ fn due(truth: &Truth<'_>, now: Seconds) -> Set {
     if !truth.is_calm(settling()) {
         return 0;
     }
-    let judged = truth.always(settling(), |own| {
-        let obscured = own.maybe_hidden() | own.maybe_unwatched | own.disputed | own.relisted;
-        own.listed_everywhere & !obscured & !own.misnamed
+    let judged = truth.always(settling(), |facts| {
+        let obscured =
+            facts.maybe_hidden() | facts.maybe_unwatched | facts.disputed | facts.relisted;
+        facts.listed_everywhere & !obscured & !facts.misnamed
     });
     let stopped_for = |time| {
         let stopped = |service: usize| {
-            truth.always(before(now, time), |own| {
-                own.stopped[service] & !own.maybe_down
+            truth.always(before(now, time), |facts| {
+                facts.stopped[service] & !facts.maybe_down
             })
         };
         (0..SERVICES.len()).fold(0, |all, service| all | stopped(service))
     };
-    let lossy = truth.ever(before(now, LOSS_MEMORY), |own| {
-        own.maybe_down | own.disputed
+    let lossy = truth.ever(before(now, LOSS_MEMORY), |facts| {
+        facts.maybe_down | facts.disputed
     });
-    let off = truth.always(before(now, DEADLINE), |own| {
-        own.dead | own.down & own.restarting
+    let off = truth.always(before(now, DEADLINE), |facts| {
+        facts.dead | facts.down & facts.restarting
     });
     let failed =
         judged & (off | stopped_for(DEADLINE) & !lossy | stopped_for(DEADLINE + SESSION_EXTENSION));
 
-    let exempt = failed & truth.always(before(now, DEADLINE), |own| own.in_maintenance);
+    let exempt = failed & truth.always(before(now, DEADLINE), |facts| facts.in_maintenance);
     let rivals = *DATABASES & truth.ever(settling(), Facts::maybe_unwell) & !exempt;
     let members = *DATABASES
-        & truth.always(settling(), |own| {
-            own.listed_everywhere & !(own.excused & own.maybe_unwell())
+        & truth.always(settling(), |facts| {
+            facts.listed_everywhere & !(facts.excused & facts.maybe_unwell())
         });
     if members != 0 && rivals.count_ones() <= limit(members) {
         failed
@@ -82,6 +83,6 @@ fn balancer_that_drops_no_host_breaks_the_promise_within_the_limit() {
             .parse()
             .unwrap();
         let violation = check(&Truth::new(&scenario, 150), &[*DATABASES; 150]);
-        assert_eq!(violation.map(|own| own.at), expected, "{fault}");
+        assert_eq!(violation.map(|violation| violation.at), expected, "{fault}");
     }
 }

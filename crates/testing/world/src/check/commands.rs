@@ -14,14 +14,14 @@ pub fn check(truth: &Truth<'_>, alerts: &[Alert<'_>], commands: &Commands) -> Ve
     let mut found = Vec::new();
     let pages = alerts
         .iter()
-        .filter(|own| truth.scenario.settings.commands && own.is_page());
+        .filter(|alert| truth.scenario.settings.commands && alert.is_page());
     // Followers back up only webhooks.
-    for page in pages.filter(|own| truth.is_calm(own.written..=own.written + DETECTION)) {
+    for page in pages.filter(|alert| truth.is_calm(alert.written..=alert.written + DETECTION)) {
         let id = &page.starts[0].body.target;
         if !commands
             .sms
             .iter()
-            .any(|own| own.is_start() && own.body.target == *id)
+            .any(|message| message.is_start() && message.body.target == *id)
         {
             found.push(page.breaks(Promise::OutagePages, page.written, "does not reach sms"));
         }
@@ -55,6 +55,6 @@ fn failed(truth: &Truth<'_>, facts: &Facts) -> Set {
     facts
         .stopped
         .iter()
-        .fold(facts.down | missing, |all, own| all | own)
+        .fold(facts.down | missing, |all, stopped| all | stopped)
         & *DATABASES
 }

@@ -48,7 +48,7 @@ fn wrong_size(
         return Some(format!("gives {} hosts to a scope of {size}", notice.total));
     }
     // A member counts until it is well, whichever symptom it has by then.
-    let unwell = |own: &Facts| alert.may_have_symptom(own) | own.maybe_unwell();
+    let unwell = |facts: &Facts| alert.may_have_symptom(facts) | facts.maybe_unwell();
     let most = (alert.hosts
         & truth.believed(message.written(), alert.evidence_window(truth), unwell))
     .count_ones();
@@ -88,10 +88,10 @@ fn wrong_tally(truth: &Truth<'_>, alert: &Alert<'_>) -> Option<String> {
     } else {
         scope | moved
     };
-    let unwell = |own: &Facts| alert.may_have_symptom(own) | own.maybe_unwell();
+    let unwell = |facts: &Facts| alert.may_have_symptom(facts) | facts.maybe_unwell();
     let most = (widest & truth.believed(alert.written, DETECTION + DELIVERY, unwell)).count_ones();
-    let dead = truth.always(before(alert.written, DETECTION + DELIVERY), |own| {
-        own.dead & own.watched & own.listed_everywhere & !own.excused & !own.relisted
+    let dead = truth.always(before(alert.written, DETECTION + DELIVERY), |facts| {
+        facts.dead & facts.watched & facts.listed_everywhere & !facts.excused & !facts.relisted
     });
     let is_plain = alert.notice.kind == "down"
         && scope & moved == 0

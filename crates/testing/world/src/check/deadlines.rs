@@ -28,17 +28,17 @@ pub fn check(truth: &Truth<'_>, alerts: &[Alert<'_>]) -> Vec<Violation> {
         service: None,
     });
     let services = members(*DATABASES).flat_map(|host| {
-        (0..SERVICES.len()).map(move |own| Subject {
+        (0..SERVICES.len()).map(move |service| Subject {
             host,
-            service: Some(own),
+            service: Some(service),
         })
     });
     let in_backoff = backoff::hosts(truth, alerts);
     let mut unannounced = vec![0; truth.seconds.len()];
     let mut found: Vec<_> = hosts
         .chain(services)
-        .filter(|own| !has(truth.scenario.settings.elastic(), own.host))
-        .filter_map(|own| own.check(truth, alerts, &in_backoff, &mut unannounced))
+        .filter(|subject| !has(truth.scenario.settings.elastic(), subject.host))
+        .filter_map(|subject| subject.check(truth, alerts, &in_backoff, &mut unannounced))
         .collect();
     found.extend(emergencies::check(truth, &unannounced));
     found
@@ -66,7 +66,7 @@ struct Downtime {
 impl Subject {
     fn fails(self, facts: &Facts) -> bool {
         let failing = match self.service {
-            Some(own) => facts.stopped[own] & !facts.maybe_down & !facts.maybe_unwatched,
+            Some(service) => facts.stopped[service] & !facts.maybe_down & !facts.maybe_unwatched,
             None => facts.down | facts.outvoted,
         };
         has(
@@ -76,7 +76,7 @@ impl Subject {
     }
 
     fn may_fail(self, facts: &Facts) -> bool {
-        let stopped = self.service.map_or(0, |own| facts.stopped[own]);
+        let stopped = self.service.map_or(0, |service| facts.stopped[service]);
         has(
             facts.maybe_down | facts.maybe_unwatched | !facts.watched | stopped,
             self.host,
@@ -125,7 +125,7 @@ impl Subject {
             if unlisted >= REST || unlisted > 0 && may_move {
                 booted = now + REST;
             }
-            let unrouted = |own: &Facts| own.unrouted & own.watched;
+            let unrouted = |facts: &Facts| facts.unrouted & facts.watched;
             let is_unknown = || {
                 has(
                     truth.always(before(now, UNROUTED_DETECTION), unrouted),
@@ -161,9 +161,9 @@ impl Subject {
                 0
             };
             if downtime.overdue > DELIVERY {
-                let service = self
-                    .service
-                    .map_or(String::new(), |own| format!("{} on ", SERVICES[own]));
+                let service = self.service.map_or(String::new(), |service| {
+                    format!("{} on ", SERVICES[service])
+                });
                 let (host, total) = (&HOSTS[self.host].name, clock_time(downtime.total));
                 let text =
                     format!("{service}{host} has been down for over {total}, and has no open page");
@@ -176,11 +176,11 @@ impl Subject {
     fn is_in(self, alert: &Alert<'_>, truth: &Truth<'_>, began: Seconds, now: Seconds) -> bool {
         let has_owner = !truth.scenario.settings.owners || alert.notice.labels.contains_key("team");
         let has_symptom = || match self.service {
-            Some(own) if alert.is_about_service(SERVICES[own]) => true,
+            Some(service) if alert.is_about_service(SERVICES[service]) => true,
             // A host that has returned without its service has not recovered.
             Some(_) => {
                 alert.is_about_hosts()
-                    && has(truth.ever(began..=now, |own| own.maybe_down), self.host)
+                    && has(truth.ever(began..=now, |facts| facts.maybe_down), self.host)
             }
             None => alert.is_about_hosts(),
         };
@@ -189,7 +189,7 @@ impl Subject {
         let is_of_parent = truth.scenario.settings.monitors > 1
             && alert.scope
                 & *SWITCHES
-                & truth.ever(before(alert.written, DETECTION), |own| own.maybe_down)
+                & truth.ever(before(alert.written, DETECTION), |facts| facts.maybe_down)
                 != 0;
         let latecomer = if alert.scope.count_ones() > 1 && (is_half || is_of_parent) {
             LATECOMER

@@ -35,7 +35,7 @@ fn check_domain(truth: &Truth<'_>, unannounced: &[Set], domain: Set) -> Option<V
     let first = truth
         .seconds
         .iter()
-        .position(|own| own.maybe_down & domain != 0)?;
+        .position(|facts| facts.maybe_down & domain != 0)?;
     let (mut is_lost, mut overdue) = (domain.count_ones() >= min_hosts, 0);
     for (now, facts) in (0..).zip(&truth.seconds).skip(first) {
         let members = domain & !facts.moved & !truth.scenario.settings.elastic();
@@ -43,8 +43,8 @@ fn check_domain(truth: &Truth<'_>, unannounced: &[Set], domain: Set) -> Option<V
         let waiting = members & unannounced[now as usize];
         let is_emergency = || {
             // Any other dead host has paged, is excused, or only adds to those that wait.
-            let dead = truth.always(before(now, DETECTION), |own| {
-                own.dead & own.watched & !own.relisted
+            let dead = truth.always(before(now, DETECTION), |facts| {
+                facts.dead & facts.watched & !facts.relisted
             });
             let working = domain & facts.listed_anywhere & !dead & !waiting;
             let is_last =

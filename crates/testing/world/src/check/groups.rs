@@ -112,7 +112,7 @@ fn check_last_hosts(truth: &Truth<'_>, alerts: &[Alert<'_>], group: usize) -> Op
 
 /// Returns how many hosts of a group certainly worked when an alert was written.
 fn working(truth: &Truth<'_>, alert: &Alert<'_>, group: usize) -> u32 {
-    let missing = |own: &Facts| own.maybe_failing() | !own.listed_everywhere | own.moved;
+    let missing = |facts: &Facts| facts.maybe_failing() | !facts.listed_everywhere | facts.moved;
     (IN_GROUP[group] & !truth.believed(alert.written, DETECTION, missing)).count_ones()
 }
 
@@ -149,20 +149,20 @@ fn check_sharing(truth: &Truth<'_>, alerts: &[Alert<'_>]) -> Option<Violation> {
     let mut seen = BTreeMap::<_, u32>::new();
     let mut pages = alerts
         .iter()
-        .filter(|own| own.is_about_a_group() && own.notice.total == 0);
-    let fourth = pages.find(|own| {
-        let notice = own.notice;
+        .filter(|alert| alert.is_about_a_group() && alert.notice.total == 0);
+    let fourth = pages.find(|alert| {
+        let notice = alert.notice;
         let owner = notice
             .labels
             .get("team")
             .filter(|_| truth.scenario.settings.owners);
         let way = (
-            own.leaves_some_working(),
+            alert.leaves_some_working(),
             notice.summary.contains("left healthy"),
         );
-        let count = seen.entry((own.written, owner, way)).or_default();
+        let count = seen.entry((alert.written, owner, way)).or_default();
         *count += 1;
-        truth.is_calm(DETECTION..=own.written) && *count > 3
+        truth.is_calm(DETECTION..=alert.written) && *count > 3
     })?;
     Some(fourth.breaks(
         Promise::FewPages,

@@ -37,17 +37,18 @@ fn accused(truth: &Truth<'_>, alert: &Alert<'_>) -> Set {
     let alone = deaths.fold(0, |all, event| {
         all | event.hosts & !with_children(event.hosts & *SWITCHES)
     });
-    let excused = truth.always(before(alert.written, DETECTION), |own| {
+    let excused = truth.always(before(alert.written, DETECTION), |facts| {
         let absent = if alert.is_about_a_group() {
-            alert.moved(own) | !own.listed_everywhere
+            alert.moved(facts) | !facts.listed_everywhere
         } else {
             0
         };
-        let cutting = (own.dead | own.restarting) & mostly_behind(own.dead & own.listed_everywhere);
-        let behind = with_children(own.in_maintenance & cutting) & !own.maybe_unwatched;
-        (own.in_maintenance | behind & !alone) & !absent
+        let cutting =
+            (facts.dead | facts.restarting) & mostly_behind(facts.dead & facts.listed_everywhere);
+        let behind = with_children(facts.in_maintenance & cutting) & !facts.maybe_unwatched;
+        (facts.in_maintenance | behind & !alone) & !absent
     });
-    let elastic =
-        super::groups::spare_hosts(truth, alert) & !truth.ever(0..=alert.written, |own| own.moved);
+    let elastic = super::groups::spare_hosts(truth, alert)
+        & !truth.ever(0..=alert.written, |facts| facts.moved);
     alert.suspects(truth) & !elastic & !excused
 }

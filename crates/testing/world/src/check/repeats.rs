@@ -9,13 +9,17 @@ use crate::fleet::SERVICES;
 
 pub fn check(truth: &Truth<'_>, alerts: &[Alert<'_>]) -> Vec<Violation> {
     let mut found = Vec::from_iter(check_total(truth, alerts));
-    for (index, alert) in alerts.iter().enumerate().filter(|(_, own)| own.is_page()) {
+    for (index, alert) in alerts
+        .iter()
+        .enumerate()
+        .filter(|(_, alert)| alert.is_page())
+    {
         let mut report = |at, text| found.push(alert.breaks(Promise::FewPages, at, text));
         let earlier: Vec<_> = alerts[..index]
             .iter()
-            .filter(|own| must_know(truth, own, alert))
+            .filter(|other| must_know(truth, other, alert))
             .collect();
-        if earlier.iter().any(|own| repeats(truth, own, alert)) {
+        if earlier.iter().any(|other| repeats(truth, other, alert)) {
             report(alert.written, "repeats a page, and nothing new has failed");
         } else if has_no_new_host(truth, &earlier, alert) {
             report(
@@ -24,7 +28,8 @@ pub fn check(truth: &Truth<'_>, alerts: &[Alert<'_>]) -> Vec<Violation> {
             );
         }
         let again = alert.starts[1..].iter().find(|message| message.is_page());
-        if let Some(again) = again.filter(|own| truth.is_calm(alert.written..=own.received)) {
+        if let Some(again) = again.filter(|message| truth.is_calm(alert.written..=message.received))
+        {
             report(again.received, "is sent twice by sound monitors");
         }
     }
@@ -33,7 +38,7 @@ pub fn check(truth: &Truth<'_>, alerts: &[Alert<'_>]) -> Vec<Violation> {
 
 /// Monitors that do not hear each other can open the same incident twice.
 fn must_know(truth: &Truth<'_>, earlier: &Alert<'_>, alert: &Alert<'_>) -> bool {
-    let [old, new] = [earlier, alert].map(|own| own.notice.url.split('/').nth(2));
+    let [old, new] = [earlier, alert].map(|page| page.notice.url.split('/').nth(2));
     let have_met = || {
         (earlier.written + DELIVERY..=alert.written).any(|now| truth.is_calm(before(now, DELIVERY)))
     };
@@ -50,10 +55,10 @@ fn has_no_new_host(truth: &Truth<'_>, earlier: &[&Alert<'_>], alert: &Alert<'_>)
     let mut alike = earlier
         .iter()
         .copied()
-        .filter(|own| own.written < alert.written && has_same_symptom(own, alert));
+        .filter(|other| other.written < alert.written && has_same_symptom(other, alert));
     let paged = alike
         .clone()
-        .fold(0, |all, own| all | own.unresolved(truth, alert.written));
+        .fold(0, |all, other| all | other.unresolved(truth, alert.written));
     // A page for hosts that have moved on says nothing about the group that they have left.
     let left = if alert.is_about_a_group() {
         alert.moved(truth.at(alert.written))
@@ -62,9 +67,11 @@ fn has_no_new_host(truth: &Truth<'_>, earlier: &[&Alert<'_>], alert: &Alert<'_>)
     };
     let suspects = alert.suspects(truth);
     // A zombie pages again for each further service.
-    let has_further_service = |own: &Alert<'_>| {
-        let old = truth.at(own.written.saturating_sub(DETECTION / 2)).stopped;
-        truth.during(own.written..=alert.written).any(|facts| {
+    let has_further_service = |other: &Alert<'_>| {
+        let old = truth
+            .at(other.written.saturating_sub(DETECTION / 2))
+            .stopped;
+        truth.during(other.written..=alert.written).any(|facts| {
             let stopped = facts.stopped.iter().zip(old);
             stopped.fold(facts.misnamed | facts.replaced, |all, (new, old)| {
                 all | new & !old
@@ -80,7 +87,7 @@ fn has_same_symptom(one: &Alert<'_>, other: &Alert<'_>) -> bool {
     one.notice.kind == other.notice.kind
         && SERVICES
             .iter()
-            .all(|own| one.is_about_service(own) == other.is_about_service(own))
+            .all(|service| one.is_about_service(service) == other.is_about_service(service))
 }
 
 /// Returns whether a page says the same as an `earlier` one, although no host has changed.
@@ -103,24 +110,28 @@ fn repeats(truth: &Truth<'_>, earlier: &Alert<'_>, alert: &Alert<'_>) -> bool {
     };
     let period = earlier.written.saturating_sub(margin)..=alert.written;
     let first = truth.at(earlier.written);
-    let condition = |own: &Facts| {
-        let unlisted = if own.is_disturbed { 0 } else { !own.watched };
+    let condition = |facts: &Facts| {
+        let unlisted = if facts.is_disturbed {
+            0
+        } else {
+            !facts.watched
+        };
         let hosts = [
-            own.down,
-            own.maybe_down,
-            own.excused,
-            own.known,
+            facts.down,
+            facts.maybe_down,
+            facts.excused,
+            facts.known,
             unlisted,
-            own.readdressed & own.maybe_dead,
+            facts.readdressed & facts.maybe_dead,
             if alert.is_about_a_group() {
-                own.moved
+                facts.moved
             } else {
                 0
             },
         ];
         (
             hosts.map(|set| set & alert.hosts),
-            own.stopped.map(|set| set & alert.hosts),
+            facts.stopped.map(|set| set & alert.hosts),
         )
     };
     // Hosts that fail in one second are one outage, so a single change within the margin is none.
@@ -136,7 +147,7 @@ fn repeats(truth: &Truth<'_>, earlier: &Alert<'_>, alert: &Alert<'_>) -> bool {
             & alert.hosts;
     changes <= usize::from(was_well)
         && (staggered == 0 || margin == 0)
-        && !truth.during(period).any(|own| own.has_amnesia)
+        && !truth.during(period).any(|facts| facts.has_amnesia)
 }
 
 /// Each occurrence of a fault may page each team for each rack once.

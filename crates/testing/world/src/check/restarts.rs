@@ -20,14 +20,19 @@ const AT_MOST_PERCENT: u32 = 30;
 pub fn check(truth: &Truth<'_>, messages: &[Message]) -> Vec<Violation> {
     let mut found = Vec::new();
     for &group in &*IN_GROUP {
-        let orders = messages.iter().filter(|own| own.body.incident.is_none());
-        let orders = orders.map(|own| (with_label("target", &own.body.target), own));
+        let orders = messages
+            .iter()
+            .filter(|message| message.body.incident.is_none());
+        let orders = orders.map(|message| (with_label("target", &message.body.target), message));
         let orders: Vec<_> = orders.filter(|(host, _)| host & group != 0).collect();
         found.extend(check_limit(truth, group, &orders));
         found.extend(check_coverage(truth, group, &orders));
     }
     let mut restarts: Vec<(Set, Seconds)> = Vec::new();
-    for order in messages.iter().filter(|own| own.body.incident.is_none()) {
+    for order in messages
+        .iter()
+        .filter(|message| message.body.incident.is_none())
+    {
         let (name, now) = (&order.body.target, order.received);
         let host = with_label("target", name);
         let mut report = |promise: Promise, text: &str| {
@@ -36,10 +41,10 @@ pub fn check(truth: &Truth<'_>, messages: &[Message]) -> Vec<Violation> {
         let last = restarts
             .iter()
             .rev()
-            .find(|own| own.0 == host)
-            .map(|own| own.1);
+            .find(|restart| restart.0 == host)
+            .map(|restart| restart.1);
         let is_same_outage = last.is_some_and(|last| {
-            truth.always(last.saturating_sub(DETECTION / 2)..=now, |own| own.down) & host != 0
+            truth.always(last.saturating_sub(DETECTION / 2)..=now, |facts| facts.down) & host != 0
         });
         if order.is_recovery() && is_same_outage {
             report(
@@ -50,7 +55,7 @@ pub fn check(truth: &Truth<'_>, messages: &[Message]) -> Vec<Violation> {
         if !order.is_start() {
             continue;
         }
-        if truth.ever(before(now, DETECTION), |own| own.maybe_dead) & host == 0 {
+        if truth.ever(before(now, DETECTION), |facts| facts.maybe_dead) & host == 0 {
             report(Promise::NoFalseRestart, "is restarted, but was reachable");
         }
         if unsettled(truth, now) & host != 0 {
@@ -76,14 +81,14 @@ pub fn check(truth: &Truth<'_>, messages: &[Message]) -> Vec<Violation> {
 fn may_repeat(truth: &Truth<'_>, host: Set, last: Seconds, now: Seconds) -> bool {
     let unlisted = truth
         .during(last..=now)
-        .filter(|own| own.listed_everywhere & host == 0);
-    let is_forgotten = |own: &Facts| own.has_amnesia || own.unrecognised & host != 0;
+        .filter(|facts| facts.listed_everywhere & host == 0);
+    let is_forgotten = |facts: &Facts| facts.has_amnesia || facts.unrecognised & host != 0;
     // A host that was once taken for another has two records, and may return to the older one.
-    let has_two_records = truth.ever(0..=last, |own| own.unrecognised) & host != 0;
+    let has_two_records = truth.ever(0..=last, |facts| facts.unrecognised) & host != 0;
     // An attempt in flight is repeated after a kill, and by a new leader.
     !truth.is_calm(last..=last + 1)
         || truth.during(last..=now).any(is_forgotten)
-        || has_two_records && truth.ever(last..=now, |own| own.relisted) & host != 0
+        || has_two_records && truth.ever(last..=now, |facts| facts.relisted) & host != 0
         || unlisted.count() as Seconds + DETECTION >= REST
 }
 
@@ -101,15 +106,15 @@ fn check_limit(truth: &Truth<'_>, group: Set, orders: &[(Set, &Message)]) -> Opt
     // Commands run side by side, so a start can overtake the end that has made room for it.
     for second in orders.chunk_by(|one, other| one.1.received == other.1.received) {
         for &(host, order) in second {
-            held.retain(|own| own.0 != host);
+            held.retain(|entry| entry.0 != host);
             held.extend(order.is_start().then_some((host, order)));
         }
-        let Some(&(host, order)) = second.iter().rfind(|(_, own)| own.is_start()) else {
+        let Some(&(host, order)) = second.iter().rfind(|(_, order)| order.is_start()) else {
             continue;
         };
         let now = order.received;
-        let moved = truth.ever(before(now, DETECTION), |own| own.moved);
-        let excused = truth.ever(before(now, DETECTION), |own| own.in_any_window);
+        let moved = truth.ever(before(now, DETECTION), |facts| facts.moved);
+        let excused = truth.ever(before(now, DETECTION), |facts| facts.in_any_window);
         let counted = held.iter().filter(|(host, start)| {
             // The others may not have heard of a restart by a monitor without a majority.
             let is_shared = start.monitor == order.monitor
@@ -119,7 +124,7 @@ fn check_limit(truth: &Truth<'_>, group: Set, orders: &[(Set, &Message)]) -> Opt
                 && host & (moved | excused) == 0
                 && !truth
                     .during(start.received..=now)
-                    .any(|own| own.has_amnesia)
+                    .any(|facts| facts.has_amnesia)
         });
         if host & moved == 0 && counted.count() as u32 > limit(group) {
             let text = format!("more than {} hosts of a group are restarted", limit(group));
@@ -134,7 +139,7 @@ fn check_coverage(truth: &Truth<'_>, group: Set, orders: &[(Set, &Message)]) -> 
     let mut orders = orders.iter().peekable();
     let (mut held, mut owed) = (0, Vec::new());
     for (now, facts) in (0..).zip(&truth.seconds) {
-        while let Some((host, order)) = orders.next_if(|(_, own)| own.received <= now) {
+        while let Some((host, order)) = orders.next_if(|(_, order)| order.received <= now) {
             held = if order.is_start() {
                 held | host
             } else {
@@ -146,8 +151,8 @@ fn check_coverage(truth: &Truth<'_>, group: Set, orders: &[(Set, &Message)]) -> 
             facts.dead & facts.watched & !facts.excused & !facts.relisted & !facts.maybe_hidden();
         // A host that is up, and is held only because it flaps, gives way to a dead one.
         let taken = held
-            & truth.ever(before(now, DETECTION), |own| {
-                own.maybe_unwell() | !own.listed_everywhere
+            & truth.ever(before(now, DETECTION), |facts| {
+                facts.maybe_unwell() | !facts.listed_everywhere
             });
         let exempt = facts.in_any_window & truth.ever(before(now, DETECTION), Facts::maybe_unwell);
         let has_place = taken.count_ones() < limit(listed & !exempt);
@@ -157,7 +162,7 @@ fn check_coverage(truth: &Truth<'_>, group: Set, orders: &[(Set, &Message)]) -> 
             .iter()
             .rev()
             .take((2 * DETECTION + DELIVERY + 1) as usize);
-        if let Some(host) = members(recent.fold(group, |all, own| all & own)).next() {
+        if let Some(host) = members(recent.fold(group, |all, hosts| all & hosts)).next() {
             let text = format!("{} is dead, and is not restarted", HOSTS[host].name);
             return Some(Promise::DeathRestarts.broken(now, text));
         }

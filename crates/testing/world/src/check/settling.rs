@@ -24,10 +24,10 @@ fn behind_returned_switch(truth: &Truth<'_>, time: Seconds, now: Seconds) -> Set
         return 0;
     }
     let switches = *SWITCHES
-        & truth.always(before(time - 1, DETECTION), |own| own.dead)
-        & truth.always(time..=now, |own| !own.maybe_down)
-        & truth.always(time - DETECTION..=now, |own| {
-            own.listed_everywhere & !own.relisted
+        & truth.always(before(time - 1, DETECTION), |facts| facts.dead)
+        & truth.always(time..=now, |facts| !facts.maybe_down)
+        & truth.always(time - DETECTION..=now, |facts| {
+            facts.listed_everywhere & !facts.relisted
         });
     with_children(switches) & !switches
 }
@@ -35,8 +35,9 @@ fn behind_returned_switch(truth: &Truth<'_>, time: Seconds, now: Seconds) -> Set
 /// Returns the hosts that were reached until one monitor ended at `time`, if nothing else happened.
 fn without_monitor(truth: &Truth<'_>, time: Seconds, now: Seconds) -> Set {
     let (scenario, earlier) = (truth.scenario, before(time - 1, DETECTION));
-    let changes =
-        |own: &&Event| (time - DETECTION..now).any(|at| own.is_active(at) != own.is_active(now));
+    let changes = |event: &&Event| {
+        (time - DETECTION..now).any(|at| event.is_active(at) != event.is_active(now))
+    };
     match scenario.events.iter().filter(changes).collect::<Vec<_>>()[..] {
         [event]
             if event.fault.ends_process()
@@ -44,7 +45,7 @@ fn without_monitor(truth: &Truth<'_>, time: Seconds, now: Seconds) -> Set {
                 && event.monitors.is_power_of_two()
                 && truth.is_calm(earlier.clone()) =>
         {
-            truth.always(earlier, |own| !own.maybe_dead)
+            truth.always(earlier, |facts| !facts.maybe_dead)
         }
         _ => 0,
     }

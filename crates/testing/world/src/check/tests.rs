@@ -14,7 +14,7 @@ fn checker_notices_each_broken_promise() {
         record.messages = messages.iter().copied().cloned().collect();
         all(&scenario, &record)
             .iter()
-            .map(|own| own.promise)
+            .map(|violation| violation.promise)
             .collect()
     };
     let [restart, page, release, resolve] = &record.messages[..] else {
@@ -81,7 +81,7 @@ fn assert_breaks(played: &str, judged: &str, promises: &[Promise]) {
     let found = all(&judged, &record);
     for &promise in promises {
         assert!(
-            found.iter().any(|own| own.promise == promise),
+            found.iter().any(|violation| violation.promise == promise),
             "no {promise:?} in {found:#?}"
         );
     }

@@ -91,7 +91,7 @@ impl Facts {
     pub fn maybe_failing(&self) -> Set {
         self.stopped.iter().fold(
             self.maybe_down | self.maybe_unwatched | self.misnamed,
-            |all, own| all | own,
+            |all, stopped| all | stopped,
         )
     }
 }
@@ -114,8 +114,8 @@ impl<'a> Truth<'a> {
         for now in 0..=length {
             let recent = &states[now.saturating_sub(MINUTE + REJOIN) as usize..=now as usize];
             let mut facts = facts(scenario, now, recent);
-            for (memory, own) in memories.iter_mut().zip(&states[now as usize].monitors) {
-                memory.follow(own, &mut facts);
+            for (memory, monitor) in memories.iter_mut().zip(&states[now as usize].monitors) {
+                memory.follow(monitor, &mut facts);
             }
             // An announcement holds until the host is back, whichever fault keeps it off.
             let announced = states[..now as usize]
@@ -133,7 +133,7 @@ impl<'a> Truth<'a> {
             matched &= !facts.relisted & if facts.has_sound_majority { ALL } else { known };
             if facts.is_disturbed {
                 // A restart keeps only the matches of dead hosts, and a new observer has none.
-                let dead = truth.always(before(now, DETECTION), |own| own.dead);
+                let dead = truth.always(before(now, DETECTION), |facts| facts.dead);
                 matched &= if settings.observers.is_some() {
                     0
                 } else {
@@ -143,11 +143,13 @@ impl<'a> Truth<'a> {
             facts.down &= matched | !facts.replaced;
             facts.dead &= facts.down;
             truth.seconds.push(facts);
-            let remember = filter(settings.all_monitors(), |own| !memories[own].has_forgotten);
+            let remember = filter(settings.all_monitors(), |monitor| {
+                !memories[monitor].has_forgotten
+            });
             if facts.has_amnesia && !settings.is_majority(remember) {
                 known = 0;
             } else if now >= DETECTION {
-                let works = |own: &Facts| own.watched & !own.maybe_unwell() & !own.relisted;
+                let works = |facts: &Facts| facts.watched & !facts.maybe_unwell() & !facts.relisted;
                 let working = truth.always(now - DETECTION..=now, works);
                 known |= working;
                 if truth.is_calm(now - DETECTION..=now) {
@@ -156,9 +158,10 @@ impl<'a> Truth<'a> {
             }
             truth.seconds[now as usize].known = known;
             if facts.excused & *SWITCHES != 0 {
-                let cutting = truth.believed(now, MINUTE + DETECTION, |own| {
-                    mostly_behind(own.maybe_down | own.maybe_unwatched | !own.listed_everywhere)
-                        & own.maybe_down
+                let cutting = truth.believed(now, MINUTE + DETECTION, |facts| {
+                    mostly_behind(
+                        facts.maybe_down | facts.maybe_unwatched | !facts.listed_everywhere,
+                    ) & facts.maybe_down
                 });
                 truth.seconds[now as usize].excused |= with_children(facts.excused & cutting);
             }
@@ -166,7 +169,7 @@ impl<'a> Truth<'a> {
         for event in scenario
             .events
             .iter()
-            .filter(|own| own.fault == Fault::Maintenance)
+            .filter(|event| event.fault == Fault::Maintenance)
         {
             for number in 0..event.times {
                 let start = event.start + number * (event.length + event.gap);
@@ -193,7 +196,7 @@ impl<'a> Truth<'a> {
             if facts.has_amnesia {
                 return;
             }
-            for lists in state.monitors.iter().filter_map(|own| own.lists) {
+            for lists in state.monitors.iter().filter_map(|monitor| monitor.lists) {
                 hosts &= !(lists.renamed ^ renamed);
             }
             facts.in_maintenance |= hosts;
@@ -228,7 +231,8 @@ impl<'a> Truth<'a> {
         filter(self.ever(0..=time, &hosts), |host| {
             let since = self.seconds[..=time as usize].iter().rev();
             let since = since.take_while(|facts| hosts(facts) >> host & 1 == 0);
-            let watched = since.filter(|own| (own.watched & !own.maybe_unwatched) >> host & 1 == 1);
+            let watched =
+                since.filter(|facts| (facts.watched & !facts.maybe_unwatched) >> host & 1 == 1);
             watched.count() < proof as usize
         })
     }
@@ -250,37 +254,48 @@ pub const fn before(time: Seconds, length: Seconds) -> RangeInclusive<Seconds> {
 /// Returns the facts of the last of the `recent` states, as far as these decide them.
 fn facts(scenario: &Scenario, now: Seconds, recent: &[State]) -> Facts {
     let (settings, state) = (scenario.settings, &recent[recent.len() - 1]);
-    let lists = |own: &MonitorState| own.lists.unwrap_or_default();
-    let any =
-        |of: &dyn Fn(&MonitorState) -> Set| state.monitors.iter().fold(0, |all, own| all | of(own));
-    let all = |of: &dyn Fn(&MonitorState) -> Set| ALL & !any(&|own| !of(own));
+    let lists = |monitor: &MonitorState| monitor.lists.unwrap_or_default();
+    let any = |of: &dyn Fn(&MonitorState) -> Set| {
+        state
+            .monitors
+            .iter()
+            .fold(0, |all, monitor| all | of(monitor))
+    };
+    let all = |of: &dyn Fn(&MonitorState) -> Set| ALL & !any(&|monitor| !of(monitor));
     let lately = |of: &dyn Fn(&State) -> Set| recent.iter().fold(0, |all, old| all | of(old));
 
-    let by_name = any(&|own| lists(own).by_name);
-    let lacks_dns = |old: &State| old.monitors.iter().any(|own| own.has(Fault::LoseUplink));
+    let by_name = any(&|monitor| lists(monitor).by_name);
+    let lacks_dns = |old: &State| {
+        old.monitors
+            .iter()
+            .any(|monitor| monitor.has(Fault::LoseUplink))
+    };
     let unresolved = by_name & lately(&|old| if lacks_dns(old) { ALL } else { old.without_dns });
     // A monitor keeps the last address of a name until DNS gives it another.
     let cached = by_name & lately(&|old| old.addresses.differences(state.addresses))
         | unresolved & scenario.readdressed_hosts();
-    let misnamed = any(&|own| lists(own).listed & (lists(own).renamed ^ state.renamed));
-    let unrouted = any(&|own| own.unrouted);
-    let has_uplinks = settings.is_majority(state.monitors_where(|own| !own.has(Fault::LoseUplink)));
+    let misnamed = any(&|monitor| lists(monitor).listed & (lists(monitor).renamed ^ state.renamed));
+    let unrouted = any(&|monitor| monitor.unrouted);
+    let has_uplinks =
+        settings.is_majority(state.monitors_where(|monitor| !monitor.has(Fault::LoseUplink)));
 
-    let sound = filter(settings.all_monitors(), |own| is_sound(scenario, now, own));
+    let sound = filter(settings.all_monitors(), |monitor| {
+        is_sound(scenario, now, monitor)
+    });
     let has_sound_majority = settings.is_majority(sound);
     let watched = members(sound).fold(0, |watched, one| {
         let alike: Vec<_> = state
             .monitors
             .iter()
-            .map(|own| alike(own, &state.monitors[one]))
+            .map(|monitor| alike(monitor, &state.monitors[one]))
             .collect();
         watched
             | filter(ALL & !watched, |host| {
-                settings.is_majority(filter(sound, |own| alike[own] >> host & 1 == 1))
+                settings.is_majority(filter(sound, |monitor| alike[monitor] >> host & 1 == 1))
             })
     });
-    let listed_anywhere = any(&|own| lists(own).listed);
-    let disagreed = listed_anywhere & !all(&|own| alike(own, &state.monitors[0]));
+    let listed_anywhere = any(&|monitor| lists(monitor).listed);
+    let disagreed = listed_anywhere & !all(&|monitor| alike(monitor, &state.monitors[0]));
     let listed_everywhere = listed_anywhere & !disagreed;
     let votes = Votes::count(settings, recent, sound, listed_everywhere);
 
@@ -289,16 +304,16 @@ fn facts(scenario: &Scenario, now: Seconds, recent: &[State]) -> Facts {
         .addresses
         .differences(state.addresses);
     // Another host's replies count, unless they carry a name that is listed at that address.
-    let misaddressed = cached | any(&|own| state.misaddressed(own));
+    let misaddressed = cached | any(&|monitor| state.misaddressed(monitor));
     let replaced_by = |hosts: Set| {
         filter(*DATABASES & state.offline, |host| {
             heirs(1 << host) & state.addresses.inherited & hosts != 0
         })
     };
     let masked = replaced_by(misaddressed | misnamed | unresolved | !listed_everywhere)
-        | replaced_by(ALL) & any(&|own| own.groups.by_tcp)
+        | replaced_by(ALL) & any(&|monitor| monitor.groups.by_tcp)
         | (misaddressed | unread) & heirs(scenario.hosts_with(Fault::ReuseAddress));
-    let silent = (state.silent | all(&|own| own.blackholed)) & !masked;
+    let silent = (state.silent | all(&|monitor| monitor.blackholed)) & !masked;
     let undecided = unrouted | votes.maybe_undecided;
     let maybe_dead = if has_uplinks {
         state.silent | cached | votes.maybe_dead
@@ -311,7 +326,7 @@ fn facts(scenario: &Scenario, now: Seconds, recent: &[State]) -> Facts {
         restarting: state.restarting,
         maybe_down: maybe_dead | votes.maybe_down | votes.maybe_unknown,
         maybe_dead,
-        unrouted: all(&|own| own.unrouted),
+        unrouted: all(&|monitor| monitor.unrouted),
         maybe_unwatched: if has_sound_majority {
             unresolved | votes.maybe_unknown | undecided & maybe_dead | disagreed & !watched
         } else {
@@ -326,7 +341,7 @@ fn facts(scenario: &Scenario, now: Seconds, recent: &[State]) -> Facts {
         watched,
         listed_anywhere,
         listed_everywhere,
-        moved: any(&|own| lists(own).moved),
+        moved: any(&|monitor| lists(monitor).moved),
         excused: state.in_maintenance,
         in_any_window: state.in_maintenance,
         has_sound_majority,
@@ -374,24 +389,24 @@ struct Memory {
 
 impl Memory {
     /// Adds what has changed for this monitor to the `facts`.
-    fn follow(&mut self, own: &MonitorState, facts: &mut Facts) {
-        let may_restart = !own.has_process() || own.has(Fault::KillAfterPage);
-        if own.has(Fault::LoseDisk) || may_restart && self.unsaved > 0 {
+    fn follow(&mut self, monitor: &MonitorState, facts: &mut Facts) {
+        let may_restart = !monitor.has_process() || monitor.has(Fault::KillAfterPage);
+        if monitor.has(Fault::LoseDisk) || may_restart && self.unsaved > 0 {
             (facts.has_amnesia, self.has_forgotten) = (true, true);
         }
-        if !own.is_running() {
+        if !monitor.is_running() {
             return;
         }
-        self.unsaved = if own.has(Fault::FullDisk) {
+        self.unsaved = if monitor.has(Fault::FullDisk) {
             MINUTE
         } else {
             self.unsaved.saturating_sub(1)
         };
-        let last = std::mem::replace(&mut self.state, *own);
-        let (old, new) = (self.entries, own.lists.unwrap_or_default());
+        let last = std::mem::replace(&mut self.state, *monitor);
+        let (old, new) = (self.entries, monitor.lists.unwrap_or_default());
         let moved = old.addresses.differences(new.addresses) | (old.by_name ^ new.by_name);
-        facts.relisted |=
-            new.listed & (!alike(&last, own) | moved | last.groups.by_tcp ^ own.groups.by_tcp);
+        facts.relisted |= new.listed
+            & (!alike(&last, monitor) | moved | last.groups.by_tcp ^ monitor.groups.by_tcp);
         let keep = |old: Set, value: Set| old & !new.listed | value & new.listed;
         self.entries = Lists {
             renamed: keep(old.renamed, new.renamed),

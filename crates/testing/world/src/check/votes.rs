@@ -32,35 +32,41 @@ impl Votes {
         let (mut missed, mut unreached) = ([0; 5], [0; 5]);
         let span = if settings.monitors > 1 { REVOTE } else { 1 };
         for old in recent.iter().rev().take(span) {
-            for (number, own) in old.monitors.iter().enumerate() {
-                missed[number] |= own.blackholed | old.misaddressed(own);
-                unreached[number] |= missed[number] | own.unrouted;
+            for (number, monitor) in old.monitors.iter().enumerate() {
+                missed[number] |= monitor.blackholed | old.misaddressed(monitor);
+                unreached[number] |= missed[number] | monitor.unrouted;
             }
         }
         let observers = settings.observers.unwrap_or(settings.monitors) as u32;
         let count =
             |test: &dyn Fn(usize) -> bool| filter(settings.all_monitors(), test).count_ones();
-        let disputed = unreached.iter().fold(0, |all, own| all | own);
+        let disputed = unreached.iter().fold(0, |all, hosts| all | hosts);
         let unanswered = filter(disputed, |host| {
             !has(alike, host)
-                || count(&|own| !has(sound, own) || has(unreached[own], host)) >= observers
+                || count(&|monitor| !has(sound, monitor) || has(unreached[monitor], host))
+                    >= observers
         });
         let outvoted = filter(disputed, |host| {
-            count(&|own| has(missed[own], host)) > observers / 2
+            count(&|monitor| has(missed[monitor], host)) > observers / 2
         });
         let signed = state
             .monitors
             .iter()
-            .fold(*DATABASES, |all, own| all & !own.groups.by_tcp);
-        let missed_by_all = filter(disputed, |host| count(&|own| !has(missed[own], host)) == 0);
+            .fold(*DATABASES, |all, monitor| all & !monitor.groups.by_tcp);
+        let missed_by_all = filter(disputed, |host| {
+            count(&|monitor| !has(missed[monitor], host)) == 0
+        });
         let doubted = filter(
             disputed & *SWITCHES & !missed_by_all & !state.silent,
-            |host| 2 * count(&|own| !has(sound, own) || has(missed[own], host)) >= observers,
+            |host| {
+                2 * count(&|monitor| !has(sound, monitor) || has(missed[monitor], host))
+                    >= observers
+            },
         );
         let must_page = filter(outvoted & alike & !*DATABASES, |host| {
-            let may_reach = |own: usize| {
-                let monitor = &state.monitors[own];
-                !has(sound, own)
+            let may_reach = |number: usize| {
+                let monitor = &state.monitors[number];
+                !has(sound, number)
                     || !has(
                         monitor.blackholed & !monitor.unrouted & !state.misaddressed(monitor),
                         host,

@@ -79,7 +79,7 @@ impl Engine for WorldEngine {
         departures: &mut Vec<Departure>,
     ) -> Result<(), EngineError> {
         let (world, at) = (self.world.lock(), clock::monotonic());
-        let (state, own) = (&world.state, &world.state.monitors[self.monitor]);
+        let (state, monitor) = (&world.state, &world.state.monitors[self.monitor]);
         targets.retain(|&target| {
             let row = &table.rows()[target];
             let Some((address, port)) = row.address() else {
@@ -87,7 +87,7 @@ impl Engine for WorldEngine {
             };
             let address = Ipv4Addr::from(address.v4().expect("the world has only IPv4"));
             let (host, seq) = (fleet::host_at(address), row.open());
-            let left = !has(own.unrouted, host);
+            let left = !has(monitor.unrouted, host);
             let class = &classes[row.class()];
             let answers = state.responder(self.monitor, address).is_some_and(|host| {
                 if port == TCP_PORT || class.probe != ProbeKind::Heartprobe {

@@ -75,7 +75,12 @@ pub fn write_config(folder: &Path, scenario: &Scenario, groups: GroupSettings) {
     }
     if settings.monitors > 1 {
         write(folder, "cluster-key", "000102030405060708090a0b0c0d0e0f");
-        let address = |own| (monitor_name(own), format!("192.0.2.{}", own + 1).into());
+        let address = |number| {
+            (
+                monitor_name(number),
+                format!("192.0.2.{}", number + 1).into(),
+            )
+        };
         config["cluster"] = json!({
             "monitors": (0..settings.monitors).map(address).collect::<Map<_, _>>(),
             "observers": settings.observers.unwrap_or(settings.monitors),
@@ -91,7 +96,7 @@ pub fn read_backends(folder: &Path) -> Set {
     let hosts = text
         .split_whitespace()
         .map(|name| fleet::with_label("target", name));
-    hosts.fold(0, |all, own| all | own)
+    hosts.fold(0, |all, host| all | host)
 }
 
 fn group(name: &str, settings: GroupSettings) -> Value {

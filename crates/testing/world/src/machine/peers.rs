@@ -48,18 +48,18 @@ impl World {
             .sockets
             .each_ref()
             .map(|sockets| sockets.peers.is_some());
-        for (own, sockets) in self.sockets.iter_mut().enumerate() {
+        for (number, sockets) in self.sockets.iter_mut().enumerate() {
             let listener = sockets.peers.as_mut();
-            let Some(listener) = listener.filter(|_| state.monitors[own].is_running()) else {
+            let Some(listener) = listener.filter(|_| state.monitors[number].is_running()) else {
                 continue;
             };
             for (peer, other) in state
                 .monitors
                 .iter()
                 .enumerate()
-                .filter(|(peer, _)| *peer != own)
+                .filter(|(peer, _)| *peer != number)
             {
-                let is_connected = state.are_connected(own, peer);
+                let is_connected = state.are_connected(number, peer);
                 let is_direct = is_connected && listens[peer] && other.is_running();
                 let heard = &mut listener.heard[peer];
                 *heard = is_direct.then_some(now).or(*heard);

@@ -93,7 +93,7 @@ impl Program {
         let config = heartprobe_config::load(&file, &features.sections())?;
         let cluster = config.cluster.clone();
         let membership = cluster
-            .map(|own| own.membership(Some(self.name.clone())))
+            .map(|cluster| cluster.membership(Some(self.name.clone())))
             .transpose()?;
         let saved = SavedState::read(&storage).await;
         let mut daemon = Daemon::start(config, file, membership, saved, &storage, features).await?;

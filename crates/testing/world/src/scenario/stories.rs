@@ -147,7 +147,7 @@ fn most_short_groups_recover(story: &mut Story<'_>) {
     let groups = story.dice.pick(&[0b0_1110, 0b1_1110]);
     story.settings.commands = true;
     story.settings.min_up = Some(MinUp { groups, hosts: 2 });
-    for group in members(groups).map(|own| IN_GROUP[own]) {
+    for group in members(groups).map(|group| IN_GROUP[group]) {
         let length = if group == *DATABASES {
             (220, 260)
         } else {

@@ -49,7 +49,7 @@ pub fn write(out: &mut impl fmt::Write, rule: &ActionRule) -> fmt::Result {
         }
         return Ok(());
     };
-    let names: Vec<_> = severities.iter().map(|own| own.name()).collect();
+    let names: Vec<_> = severities.iter().map(|severity| severity.name()).collect();
     let reach = if rule.follows_hosts() {
         " of the covered hosts"
     } else {
@@ -136,7 +136,8 @@ mod tests {
         let listed = |rule: &ActionRule| {
             let mut text = String::new();
             write(&mut text, rule).unwrap();
-            ["are down", "lost quorum", "slow hosts", "full disk"].map(|own| text.contains(own))
+            ["are down", "lost quorum", "slow hosts", "full disk"]
+                .map(|phrase| text.contains(phrase))
         };
         let mut rule = ActionRule::pager("promote");
         assert_eq!(listed(&rule), [true, true, false, false]);

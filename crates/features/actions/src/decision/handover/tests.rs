@@ -24,9 +24,13 @@ fn messages(change: Change) -> [String; 2] {
     let mut show = |open: Option<&Incident>, ended: Option<&Incident>| {
         // A new board has forgotten the incidents that ended earlier.
         let (board, fleet) = (IncidentBoard::default(), Fleet::default());
-        let ended = ended.cloned().map(|mut own| {
-            (own.affected, own.recovered, own.headline.ended) = (0, Some(1), Some(1));
-            Arc::new(own)
+        let ended = ended.cloned().map(|mut incident| {
+            (
+                incident.affected,
+                incident.recovered,
+                incident.headline.ended,
+            ) = (0, Some(1), Some(1));
+            Arc::new(incident)
         });
         board.publish(
             Vec::from_iter(open.cloned().map(Arc::new)),
@@ -38,14 +42,14 @@ fn messages(change: Change) -> [String; 2] {
             notices
                 .handovers
                 .follow(&rule, &Severity::ALL, &incidents, &orders, &fleet, now);
-            for own in notices.due(&rule, &Severity::ALL, &incidents, &orders, now) {
+            for notice in notices.due(&rule, &Severity::ALL, &incidents, &orders, now) {
                 texts.push(format!(
                     "{} {} {}",
-                    own.action.name(),
-                    own.target,
-                    own.to.name()
+                    notice.action.name(),
+                    notice.target,
+                    notice.to.name()
                 ));
-                orders.add(own, now);
+                orders.add(notice, now);
             }
         }
         texts.join(", ")

@@ -255,7 +255,7 @@ proptest! {
         recovery in 0..60_u64,
         history in proptest::collection::vec((0..30_u64, 1..40_usize, any::<bool>(), proptest::collection::vec(0..4_u8, 40)), 1..60),
     ) {
-        let own = ActionLimits { at_most, per_minute };
+        let limits = ActionLimits { at_most, per_minute };
         let [mut selection, mut follower] = [Selection::default(), Selection::default()];
         let mut starts: Vec<Moment> = Vec::new();
         let mut now = Moment(0);
@@ -269,7 +269,7 @@ proptest! {
             let candidates: Vec<_> = candidates.collect();
             let not_up: BTreeSet<_> = candidates.iter().map(|(subject, _)| subject.clone()).collect();
             let before = selection.active().clone();
-            let decision = selection.decide(own, wait * SECOND, &members_seen_within(recovery * SECOND, size), &candidates, now);
+            let decision = selection.decide(limits, wait * SECOND, &members_seen_within(recovery * SECOND, size), &candidates, now);
             let active = selection.active();
             prop_assert!(active.is_subset(&not_up), "a host that is up is left alone");
             starts.extend(decision.started.iter().map(|_| now));
@@ -289,7 +289,7 @@ proptest! {
             // A host is left out only if a limit is reached, and is counted then.
             let over_at_most = decision.over_at_most.values().sum::<usize>();
             let released = selection.records.values().filter(|record| record.released.is_some());
-            prop_assert!(over_at_most == 0 || active.len() + released.count() >= own.limit(size));
+            prop_assert!(over_at_most == 0 || active.len() + released.count() >= limits.limit(size));
             prop_assert!(decision.over_per_minute == 0 || recent == per_minute as usize);
         }
     }

@@ -70,7 +70,7 @@ fn find_alias(
     // The ports of one machine fail separately, unless it is dead.
     let is_dead = order.service.is_none() && order.to == State::Dead.into();
     let hosts = failing.get(&order.address?)?.iter();
-    let alike = hosts.filter(|own| is_dead || *own.target == *order.target);
+    let alike = hosts.filter(|host| is_dead || *host.target == *order.target);
     alike.map(TargetId::key).find(|&key| is_free(key))
 }
 
@@ -113,7 +113,8 @@ impl Absences {
                     let may_be_foreign =
                         !self.listed.contains(subject) && now < since + ADDRESS_REUSE;
                     let is_free = |key| {
-                        renamed(subject, key, fleet).is_some_and(|own| !active.contains(&own))
+                        renamed(subject, key, fleet)
+                            .is_some_and(|successor| !active.contains(&successor))
                     };
                     find_alias(
                         orders.newest(subject).filter(|_| may_be_foreign)?,

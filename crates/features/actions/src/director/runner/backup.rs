@@ -54,7 +54,7 @@ impl Backup {
             orders
                 .started()
                 .chain(orders.next_waiting())
-                .any(|own| own.target == *incident)
+                .any(|started| started.target == *incident)
         });
         due.retain(|event| self.is_overdue(event, now));
         self.written.extend(
@@ -84,7 +84,9 @@ impl Backup {
     fn is_first_page(&self, event: &ActionEvent, orders: &Orders) -> bool {
         let notice = event.incident.as_ref();
         event.action == ActionPhase::Start
-            && notice.is_some_and(|own| own.report.severity == Severity::Critical && !own.update)
+            && notice.is_some_and(|notice| {
+                notice.report.severity == Severity::Critical && !notice.update
+            })
             && !orders.is_accepted(&event.subject())
             // A receiver that refuses every monitor would otherwise be asked for ever.
             && !self.written.contains_key(&event.target)

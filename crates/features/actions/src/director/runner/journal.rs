@@ -120,8 +120,12 @@ impl Journal {
         }
         let mut saved = self.shared.of(&rule.name);
         if rule.trigger != Trigger::Verdicts {
-            let published: HashSet<_> = saved.iter().map(|own| own.newest.subject()).collect();
-            let is_withheld = |own: &TargetOrders| !published.contains(&own.newest.subject());
+            let published: HashSet<_> = saved
+                .iter()
+                .map(|target_orders| target_orders.newest.subject())
+                .collect();
+            let is_withheld =
+                |target_orders: &TargetOrders| !published.contains(&target_orders.newest.subject());
             saved.extend(orders.left().into_iter().filter(is_withheld));
         }
         Some(saved)

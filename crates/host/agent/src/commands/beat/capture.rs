@@ -99,8 +99,8 @@ impl Capture {
         command.stdout(to_stdout).stderr(to_stderr);
         let pipes = vec![(Stream::Stdout, stdout), (Stream::Stderr, stderr)];
         let deadline = Arc::<OnceLock<Instant>>::default();
-        let own = deadline.clone();
-        let thread = spawn_blocking(move || copy(pipes, &own));
+        let owned_deadline = deadline.clone();
+        let thread = spawn_blocking(move || copy(pipes, &owned_deadline));
         Ok(Self { deadline, thread })
     }
 

@@ -48,7 +48,7 @@ impl Page {
         let rank = |kind| {
             ["service", "zombie", "down"]
                 .iter()
-                .position(|&own| Some(own) == kind)
+                .position(|&name| Some(name) == kind)
         };
         rank(Some(self.kind)) >= rank(host.outage)
             && self.owner == host.owner
@@ -57,7 +57,7 @@ impl Page {
 
     fn has_in_shared_scope(&self, host: &Host) -> bool {
         let mut scope = self.scope.split(',');
-        scope.all(|part| !part.contains('=') || host.labels.iter().any(|own| own == part))
+        scope.all(|part| !part.contains('=') || host.labels.iter().any(|label| label == part))
     }
 
     /// Returns the last `N of M` in its text.
@@ -143,7 +143,7 @@ impl Checker {
                     is_owed
                         && !firing
                             .values()
-                            .any(|own| is_ticket(own) && own.owner == host.owner)
+                            .any(|alert| is_ticket(alert) && alert.owner == host.owner)
                 }
             };
             debt.overdue = if is_due && !is_announced {
@@ -217,16 +217,18 @@ impl Checker {
                     .debts
                     .iter_mut()
                     .zip(hosts)
-                    .filter(|(_, own)| own.domains[0] == host.domains[0]);
-                let mut removed: Vec<_> = debts.map(|(own, _)| &mut own.removed).collect();
+                    .filter(|(_, neighbour)| neighbour.domains[0] == host.domains[0]);
+                let mut removed: Vec<_> = debts
+                    .map(|(of_neighbour, _)| &mut of_neighbour.removed)
+                    .collect();
                 let first = removed
                     .iter()
-                    .filter_map(|own| own.filter(|own| !own.1))
+                    .filter_map(|slot| slot.filter(|removal| !removal.1))
                     .min();
                 removed
                     .iter_mut()
-                    .filter(|own| ***own == first)
-                    .for_each(|own| **own = None);
+                    .filter(|slot| ***slot == first)
+                    .for_each(|slot| **slot = None);
             }
         }
     }
@@ -293,7 +295,7 @@ impl Checker {
         for (host, debt) in hosts.iter().zip(&self.debts) {
             host.domains
                 .iter()
-                .for_each(|&own| members.entry(own).or_default().push((host, debt)));
+                .for_each(|&domain| members.entry(domain).or_default().push((host, debt)));
         }
         let count = |domain: usize, is: &dyn Fn(&Host, &Debt) -> bool| {
             members[&domain]
@@ -312,8 +314,11 @@ impl Checker {
                     host.is_listed && !host.is_up && !debt.alerts.is_empty()
                 }) >= count(zone, &|host, _| host.is_listed)
         };
-        for (&number, own) in &members {
-            let (domain, first) = (self.domains.entry(number).or_default(), &own[0].0.domains);
+        for (&number, in_domain) in &members {
+            let (domain, first) = (
+                self.domains.entry(number).or_default(),
+                &in_domain[0].0.domains,
+            );
             let removed = count(number, &|_, debt| matches!(debt.removed, Some((_, false))));
             // Hosts that have never answered count when the time to boot of one of them ends.
             let booted = count(number, &|_, debt| {
@@ -339,9 +344,11 @@ impl Checker {
             let is_spreading = || {
                 let racks: BTreeSet<_> = members[&first[1]]
                     .iter()
-                    .map(|own| own.0.domains[2])
+                    .map(|member| member.0.domains[2])
                     .collect();
-                own.iter().all(|own| own.0.domains[2] == first[2])
+                in_domain
+                    .iter()
+                    .all(|member| member.0.domains[2] == first[2])
                     && racks.into_iter().filter(|&rack| is_half_down(rack)).count() >= 3
             };
             domain.emergency = if is_emergency && !is_spreading() {
@@ -351,7 +358,7 @@ impl Checker {
             };
             if domain.emergency > AT_ONCE {
                 return Err(format!(
-                    "rule 3: {owed} of {size} hosts of domain {number} are unannounced: {own:?}"
+                    "rule 3: {owed} of {size} hosts of domain {number} are unannounced: {in_domain:?}"
                 ));
             }
             if count(number, &|host, _| host.is_up && !host.is_in_maintenance) > 0 {
@@ -367,7 +374,7 @@ impl Checker {
                 domain.none_up = domain.none_up.map(|time| time + STRIDE);
             }
             if domain.none_up > Some(300 + 2 * AT_ONCE) {
-                return Err(format!("no host of a group is up: {own:?}"));
+                return Err(format!("no host of a group is up: {in_domain:?}"));
             }
         }
         Ok(())

@@ -115,9 +115,9 @@ impl RandomFleet {
         let event = random.random_range(0..20);
         let share = if (7..12).contains(&event) { 0.9 } else { share };
         let mut chosen: Vec<_> = (0..self.hosts.len()).collect();
-        chosen.retain(|&own| {
-            self.hosts[own].domains[level] == self.hosts[first].domains[level]
-                && (own == first || random.random_bool(share))
+        chosen.retain(|&index| {
+            self.hosts[index].domains[level] == self.hosts[first].domains[level]
+                && (index == first || random.random_bool(share))
         });
         let (now, group) = (self.now, random.random_range(0..7));
         let spread = *[1, 1, 1, 20, 200].choose(random).unwrap();
@@ -128,8 +128,8 @@ impl RandomFleet {
             random.random_range(14..130),
         ];
         println!("{now}: event {event} {kind:?} {chosen:?}");
-        for own in chosen {
-            let (host, machine) = (&mut self.hosts[own], &mut self.machines[own]);
+        for index in chosen {
+            let (host, machine) = (&mut self.hosts[index], &mut self.machines[index]);
             let before = (host.is_listed, machine.name, machine.group);
             match event {
                 0..6 => {
@@ -280,7 +280,7 @@ impl RandomFleet {
             host.silent_since = host
                 .silent_since
                 .filter(|_| !host.is_up)
-                .or(fault.map(|own| own.1));
+                .or(fault.map(|fault| fault.1));
             let has_verdict = matches!(condition, HostCondition::Symptom(_));
             host.outage = fault.filter(|_| has_verdict).map(|fault| fault.0.name());
             self.conditions[number] = if host.is_in_maintenance {

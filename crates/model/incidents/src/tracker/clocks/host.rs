@@ -47,7 +47,7 @@ impl HostState {
     /// Returns the time that counts towards its next page.
     pub fn clock(&self) -> Downtime {
         match &self.symptom {
-            Some(own) if own.kind.is_of_services() => {
+            Some(symptom) if symptom.kind.is_of_services() => {
                 self.services.own_clock().unwrap_or(self.history.downtime)
             }
             _ if self.history.allowance.is_zero() => self.history.downtime,
@@ -66,7 +66,7 @@ impl HostState {
         if self
             .symptom
             .as_ref()
-            .is_some_and(|own| own.kind.is_of_services())
+            .is_some_and(|symptom| symptom.kind.is_of_services())
         {
             return boot.max(self.settled);
         }
@@ -108,16 +108,18 @@ impl HostState {
             _ => None,
         };
         let is_same = |last: &Symptom| {
-            symptom.is_some_and(|own| (last.kind, &last.service) == (own.kind, &own.service))
+            symptom.is_some_and(|current| {
+                (last.kind, &last.service) == (current.kind, &current.service)
+            })
         };
         self.symptom = (self.symptom.take().filter(is_same)).or_else(|| symptom.cloned());
-        if symptom.is_none_or(|own| !own.kind.is_silence()) {
+        if symptom.is_none_or(|symptom| !symptom.kind.is_silence()) {
             if self.history.silence.since().is_some() && !self.history.allowance.is_zero() {
                 self.settled = clock + MAX_VERDICT_WAIT;
             }
             self.history.silence.end(clock);
         }
-        if symptom.is_none_or(|own| own.kind != IncidentKind::Unwatched) {
+        if symptom.is_none_or(|symptom| symptom.kind != IncidentKind::Unwatched) {
             self.history.unjudged_listings = 0;
         }
         let Some(outage) = symptom.filter(|symptom| symptom.kind.is_outage()) else {
@@ -165,18 +167,18 @@ impl HostState {
             HostCondition::Unknown | HostCondition::Silent => (self.history.unjudged_listings
                 >= MAX_UNJUDGED_LISTINGS)
                 .then(|| (IncidentKind::Unwatched, Some(Symptom::UNREACHABLE.into())))?,
-            HostCondition::Symptom(own)
-                if own.kind.is_silence() || own.kind == IncidentKind::Zombie =>
+            HostCondition::Symptom(symptom)
+                if symptom.kind.is_silence() || symptom.kind == IncidentKind::Zombie =>
             {
                 return None;
             }
             _ => self.services.symptom()?,
         };
         let since = match (condition, &self.condition) {
-            (HostCondition::Symptom(own), _) | (_, HostCondition::Symptom(own))
-                if own.kind.is_outage() =>
+            (HostCondition::Symptom(symptom), _) | (_, HostCondition::Symptom(symptom))
+                if symptom.kind.is_outage() =>
             {
-                own.since
+                symptom.since
             }
             _ => time,
         };

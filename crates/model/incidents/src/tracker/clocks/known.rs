@@ -31,7 +31,7 @@ impl<'a> KnownHosts<'a> {
     }
 
     pub fn history(&self, host: TargetIndex) -> History {
-        let history = self.clocks.get(host).map(|own| own.history);
+        let history = self.clocks.get(host).map(|state| state.history);
         history
             .or_else(|| self.inventory.unjudged(host))
             .unwrap_or_default()
@@ -50,7 +50,7 @@ impl<'a> KnownHosts<'a> {
     /// Returns who is notified of the present symptom of a host.
     pub fn audience(&self, host: TargetIndex) -> Audience {
         let kind = match self.clocks.condition(host) {
-            HostCondition::Symptom(own) => own.kind,
+            HostCondition::Symptom(symptom) => symptom.kind,
             HostCondition::Suspect(kind) => *kind,
             _ => IncidentKind::Down,
         };

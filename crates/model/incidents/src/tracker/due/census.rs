@@ -44,7 +44,10 @@ pub struct FailureDomain {
 
 impl FailureDomain {
     pub fn count(&self, standings: &[Standing]) -> u32 {
-        standings.iter().map(|&own| self.counts[own as usize]).sum()
+        standings
+            .iter()
+            .map(|&standing| self.counts[standing as usize])
+            .sum()
     }
 
     pub fn listed(&self) -> u32 {
@@ -67,8 +70,8 @@ impl FailureDomain {
     pub fn is_emergency_with(&self, others: &[Standing]) -> bool {
         let failed = self.count(&[Standing::Unannounced]) + self.removed + self.count(others);
         let healthy = [Standing::Up, Standing::Gathering].into_iter();
-        let healthy = healthy.filter(|own| !others.contains(own));
-        let healthy: u32 = healthy.map(|own| self.count(&[own])).sum();
+        let healthy = healthy.filter(|standing| !others.contains(standing));
+        let healthy: u32 = healthy.map(|standing| self.count(&[standing])).sum();
         failed >= self.min_hosts() && is_emergency(failed, failed + healthy)
     }
 }
@@ -255,10 +258,12 @@ impl Census {
     }
 
     pub(super) fn set(&mut self, host: TargetIndex, standing: Standing) {
-        let Some(own) = (self.standings.get_mut(host.get())).filter(|own| **own != standing) else {
+        let Some(current) =
+            (self.standings.get_mut(host.get())).filter(|current| **current != standing)
+        else {
             return;
         };
-        let before = std::mem::replace(own, standing);
+        let before = std::mem::replace(current, standing);
         for &domain in &*self.cohorts[self.cohort_of[host.get()] as usize] {
             self.domains[domain].counts[before as usize] -= 1;
             self.domains[domain].counts[standing as usize] += 1;

@@ -59,13 +59,15 @@ impl Deadlines {
     fn backoff_end(&self, known: KnownHosts<'_>, host: TargetIndex) -> Option<Clock> {
         let (class, audience) = (class_of(known.fleet, host)?, known.audience(host));
         let mut backoffs = self.backoffs.get(group_of(known.fleet, host))?.iter();
-        let end = backoffs.find(|own| own.audience == audience)?.end();
+        let end = backoffs.find(|backoff| backoff.audience == audience)?.end();
         end.filter(|_| !class.incident_backoff.is_zero())
     }
 
     fn backoff(&mut self, (group, audience): (&str, &Audience)) -> &mut Backoff {
         let backoffs = self.backoffs.entry(group.to_owned()).or_default();
-        let at = backoffs.iter().position(|own| own.audience == *audience);
+        let at = backoffs
+            .iter()
+            .position(|backoff| backoff.audience == *audience);
         let at = at.unwrap_or_else(|| {
             backoffs.push(Backoff {
                 audience: audience.clone(),
@@ -124,7 +126,7 @@ pub fn await_shared(
     mut decisions: Vec<Decision>,
     now: Clock,
 ) -> Vec<Decision> {
-    let must_wait = |own: &mut Decision| {
+    let must_wait = |decision: &mut Decision| {
         let wait = |&host: &TargetIndex| {
             class_of(known.fleet, host).is_some_and(|class| {
                 !class
@@ -133,7 +135,7 @@ pub fn await_shared(
                     .is_zero()
             })
         };
-        own.rule == Rule::SharedCause && own.hosts.iter().all(wait)
+        decision.rule == Rule::SharedCause && decision.hosts.iter().all(wait)
     };
     for decision in decisions.extract_if(.., must_wait).collect::<Vec<_>>() {
         let scope = Arc::new(decision.scope);
@@ -141,12 +143,15 @@ pub fn await_shared(
             waiting
                 .hosts
                 .entry(host)
-                .and_modify(|own| own.shared = Some(scope.clone()));
+                .and_modify(|candidate| candidate.shared = Some(scope.clone()));
         }
     }
     let mut outages: BTreeMap<_, Decision> = BTreeMap::new();
-    for (host, own) in waiting.iter().filter(|(_, own)| own.topic == *topic) {
-        if let Some(scope) = &own.shared {
+    for (host, candidate) in waiting
+        .iter()
+        .filter(|(_, candidate)| candidate.topic == *topic)
+    {
+        if let Some(scope) = &candidate.shared {
             let new = || Decision::new(Rule::SharedCause, topic, (**scope).clone(), Vec::new());
             outages
                 .entry(scope.to_string())
@@ -165,7 +170,7 @@ pub fn await_shared(
                 waiting
                     .hosts
                     .entry(host)
-                    .and_modify(|own| own.shared = None);
+                    .and_modify(|candidate| candidate.shared = None);
             }
             // A host that is left alone, or in a backoff by now, has its usual deadline.
             let is_eager = outage

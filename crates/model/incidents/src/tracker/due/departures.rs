@@ -23,16 +23,16 @@ pub fn records_of(
     (clock, time): (Clock, u64),
 ) -> impl Iterator<Item = (u64, HostRecord)> {
     let (fleet, mut room) = (known.fleet, MAX_REMOVED);
-    let groups: Vec<_> = (fleet.groups.iter().map(|own| Group::key(&own.name))).collect();
+    let groups: Vec<_> = (fleet.groups.iter().map(|group| Group::key(&group.name))).collect();
     let departure = move |host| {
         let target = fleet.target(host)?;
         let (state, unjudged) = (known.clocks.get(host), known.inventory.unjudged(host));
         let mut history = state
-            .map(|own| own.history)
+            .map(|state| state.history)
             .or(unjudged)
             .unwrap_or_default();
-        let is_unjudged =
-            unjudged.is_some() || state.is_some_and(|own| own.condition == HostCondition::Silent);
+        let is_unjudged = unjudged.is_some()
+            || state.is_some_and(|state| state.condition == HostCondition::Silent);
         if left.is_some() && !history.allowance.is_zero() {
             history.silence.end(clock);
         }
@@ -55,21 +55,26 @@ pub fn records_of(
             Box::new(RemovedHost {
                 id: fleet.id_of(target),
                 labels: label_texts(fleet.all_labels_of(target).chain(&group)),
-                domains: domains.map(|&own| census[own].scope()).collect(),
+                domains: domains.map(|&domain| census[domain].scope()).collect(),
                 audience: known.audience(host),
-                since: known.clocks.symptom(host).map_or(time, |own| own.since),
+                since: known
+                    .clocks
+                    .symptom(host)
+                    .map_or(time, |symptom| symptom.since),
             })
         });
         let is_unwatched = state
-            .and_then(|own| own.symptom.as_ref())
-            .is_some_and(|own| own.kind == IncidentKind::Unwatched);
+            .and_then(|state| state.symptom.as_ref())
+            .is_some_and(|symptom| symptom.kind == IncidentKind::Unwatched);
         let is_announced = census.standing(host) == Standing::Announced;
         let departure = HostRecord {
             has_failed: !is_announced
                 && history.past != Past::NeverAnswered
                 && history.downtime.since().is_some()
                 && (is_unwatched || history.allowance.is_zero()),
-            services: state.map(|own| own.services.clone()).unwrap_or_default(),
+            services: state
+                .map(|state| state.services.clone())
+                .unwrap_or_default(),
             left,
             history,
             is_announced,

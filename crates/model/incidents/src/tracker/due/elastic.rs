@@ -58,7 +58,7 @@ impl ElasticGroups {
         let (fleet, settings) = (known.fleet, &known.inventory.settings);
         let is_among_last = |since| {
             let verdict = known.history(host).downtime.since();
-            verdict.is_none_or(|own| since <= own + 2 * interval_of(fleet, host))
+            verdict.is_none_or(|down_since| since <= down_since + 2 * interval_of(fleet, host))
                 && !known.clocks.has_never_answered(host)
                 // A ticket for a service must not replace the page for the group.
                 && known.audience(host).severity >= settings.severity(fleet, host, IncidentKind::Down, Severity::Critical)
@@ -98,7 +98,7 @@ impl ElasticGroups {
 pub fn min_up(fleet: &Fleet, host: TargetIndex) -> u32 {
     let min = fleet
         .target(host)
-        .and_then(|own| fleet.group_of(own).min_up);
+        .and_then(|target| fleet.group_of(target).min_up);
     min.map_or(0, |min| min.hosts)
 }
 

@@ -48,14 +48,14 @@ impl Flaps {
     }
 
     pub fn hold_back(&self, waiting: &mut Waiting, resolve_after: Duration) {
-        for (&host, own) in &mut waiting.hosts {
-            for flap in self.0.iter().filter(|_| !own.topic.kind.is_outage()) {
-                let until = match own.topic.kind {
+        for (&host, candidate) in &mut waiting.hosts {
+            for flap in self.0.iter().filter(|_| !candidate.topic.kind.is_outage()) {
+                let until = match candidate.topic.kind {
                     IncidentKind::Flapping => flap.last + FLAP_DECAY,
                     _ => flap.last + resolve_after,
                 };
-                if until > own.hold && has(&flap.hosts, host) {
-                    own.hold = until;
+                if until > candidate.hold && has(&flap.hosts, host) {
+                    candidate.hold = until;
                 }
             }
         }

@@ -23,11 +23,11 @@ pub fn end_of(
     role: Role,
     times: Times,
 ) -> Option<Clock> {
-    let own = waiting.get(host)?;
+    let candidate = waiting.get(host)?;
     let (class, history) = (class_of(known.fleet, host)?, known.clocks.history(host));
-    let gathered = waiting.gathered(own, class, &history)?;
+    let gathered = waiting.gathered(candidate, class, &history)?;
     // In a cluster, a monitor can have verdicts before it has pinged all hosts.
-    let pings = match (role, own.topic.kind, history.past) {
+    let pings = match (role, candidate.topic.kind, history.past) {
         (Role::Alone, ..) => return Some(gathered),
         // The host may only lack a verdict because the quorum was lost.
         (_, IncidentKind::Unwatched, _) => class.policy.dead_after,
@@ -49,7 +49,7 @@ pub fn finish(
     let now = times.now;
     let gathering = waiting
         .iter()
-        .filter(|(_, own)| own.phase == Phase::Gathering);
+        .filter(|(_, candidate)| candidate.phase == Phase::Gathering);
     let mut hosts: Vec<_> = gathering.map(|(host, _)| host).collect();
     hosts.retain(|&host| end_of(waiting, known, host, role, times).is_some_and(|due| due <= now));
     // New hosts go on together, or a ticket for the first would precede the page for all.
@@ -57,8 +57,8 @@ pub fn finish(
         .iter()
         .any(|&host| known.clocks.has_never_answered(host))
     {
-        hosts.extend(waiting.select(&Topic::DOWN, |own| {
-            own.need == Need::NeverAnswered && own.hold <= now
+        hosts.extend(waiting.select(&Topic::DOWN, |candidate| {
+            candidate.need == Need::NeverAnswered && candidate.hold <= now
         }));
     }
     hosts.extend(end_allowances_with(waiting, known, &hosts, now));
@@ -80,19 +80,19 @@ fn end_allowances_with(
         .max()
         .unwrap_or_default();
     let mut hosts = Vec::new();
-    for (&host, own) in waiting
+    for (&host, candidate) in waiting
         .hosts
         .iter_mut()
         .take_while(|_| !allowance.is_zero())
     {
         let history = clocks.history(host);
-        if own.phase == Phase::Gathering
-            && own.since.is_some()
-            && own.hold <= now + history.allowance / 4
+        if candidate.phase == Phase::Gathering
+            && candidate.since.is_some()
+            && candidate.hold <= now + history.allowance / 4
             && history.allowance.abs_diff(allowance) < allowance / 4
-            && (own.topic.kind == IncidentKind::Unwatched || history.silence.is_repeated())
+            && (candidate.topic.kind == IncidentKind::Unwatched || history.silence.is_repeated())
         {
-            own.hold = own.hold.min(now);
+            candidate.hold = candidate.hold.min(now);
             hosts.push(host);
         }
     }

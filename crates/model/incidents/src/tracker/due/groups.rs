@@ -93,13 +93,14 @@ impl Groups {
     pub fn follow_fleet(&mut self, known: KnownHosts<'_>, census: &Census) {
         self.all = census
             .groups(known.fleet)
-            .map(|own| own.1.clone())
+            .map(|entry| entry.1.clone())
             .collect();
         self.changed = (0..self.all.len()).collect();
-        let names: HashSet<_> = self.all.iter().map(|own| &*own.name).collect();
+        let names: HashSet<_> = self.all.iter().map(|group| &*group.name).collect();
         self.times.retain(|group, _| names.contains(&**group));
         self.elastic.retain(|group| names.contains(group));
-        self.short.retain(|_, own| names.contains(&*own.group.name));
+        self.short
+            .retain(|_, shortage| names.contains(&*shortage.group.name));
         self.unannounced.clear();
     }
 
@@ -109,11 +110,11 @@ impl Groups {
 
     /// Returns the affected members of an incident of whole groups, in the order of the fleet.
     pub fn failing_in(&self, open: &OpenIncident) -> Vec<&Shortage> {
-        let affected = open.members.values().filter(|own| own.is_affected);
+        let affected = open.members.values().filter(|member| member.is_affected);
         let mut short: Vec<_> = affected
-            .filter_map(|own| self.short.get(&own.key))
+            .filter_map(|member| self.short.get(&member.key))
             .collect();
-        short.sort_unstable_by_key(|own| own.domain);
+        short.sort_unstable_by_key(|shortage| shortage.domain);
         short
     }
 
@@ -121,10 +122,13 @@ impl Groups {
     pub fn count(&mut self, known: KnownHosts<'_>, census: &Census, step: &Step<'_>, clock: Clock) {
         let mut changed = std::mem::take(&mut self.changed);
         // One kind of maintenance can follow another without a change of any host.
-        let unannounced = self.unannounced().map(|own| own.domain);
-        changed.extend(unannounced.filter(|&own| census[own].count(&[Standing::Maintenance]) > 0));
-        let lacks_hosts =
-            |&own: &DomainIndex| census[own].count(&[Standing::Up]) < needed(&self.all[own]);
+        let unannounced = self.unannounced().map(|shortage| shortage.domain);
+        changed.extend(
+            unannounced.filter(|&domain| census[domain].count(&[Standing::Maintenance]) > 0),
+        );
+        let lacks_hosts = |&domain: &DomainIndex| {
+            census[domain].count(&[Standing::Up]) < needed(&self.all[domain])
+        };
         let mut headcounts = headcount::take(
             known,
             census,
@@ -138,16 +142,17 @@ impl Groups {
             let before = self.short.remove(&key);
             self.unannounced.remove(&key);
             let hosts = headcounts.remove(&domain).unwrap_or_default();
-            if let Some(mut own) = self.shortage(census, domain, hosts, step, clock) {
-                own.hold = match before.filter(|_| own.working > 0) {
+            if let Some(mut shortage) = self.shortage(census, domain, hosts, step, clock) {
+                shortage.hold = match before.filter(|_| shortage.working > 0) {
                     Some(old) if old.working == 0 && (old.is_announced || old.is_due(clock)) => {
                         clock + MAX_SKEW.min(step.settings.resolve_after)
                     }
                     old => old.map_or(Clock::ZERO, |old| old.hold),
                 };
-                own.due = self.deadline(known, census, &own);
-                self.unannounced.extend((!own.is_announced).then_some(key));
-                self.short.insert(key, own);
+                shortage.due = self.deadline(known, census, &shortage);
+                self.unannounced
+                    .extend((!shortage.is_announced).then_some(key));
+                self.short.insert(key, shortage);
             }
             if none_up != self.elastic.none_up_since(&name) {
                 self.turned.insert(domain);
@@ -195,7 +200,7 @@ impl Groups {
             return None;
         }
         // Known dead hosts excuse their own absence, but not that of the others.
-        let has_lost_hosts = memory.is_some_and(|own| own.has_lost_hosts);
+        let has_lost_hosts = memory.is_some_and(|memory| memory.has_lost_hosts);
         let has_maintenance =
             hosts.maintained > 0 || !has_lost_hosts && counts.count(&[Maintenance]) > 0;
         let announced = counts.count(&[Announced]);
@@ -237,15 +242,20 @@ impl Groups {
     }
 
     /// Returns when a group is due if it stays short.
-    fn deadline(&self, known: KnownHosts<'_>, census: &Census, own: &Shortage) -> Option<Clock> {
+    fn deadline(
+        &self,
+        known: KnownHosts<'_>,
+        census: &Census,
+        shortage: &Shortage,
+    ) -> Option<Clock> {
         use Standing::{Gathering, Pending, Unannounced, Up};
-        let (name, counts) = (&*own.group.name, &census[own.domain]);
+        let (name, counts) = (&*shortage.group.name, &census[shortage.domain]);
         let time = self.times.get(name)?;
         let may_suffice = known.fleet.is_incomplete(name)
-            || own.hosts.maintained + counts.count(&[Up, Pending]) - own.hosts.failed
-                >= needed(&own.group);
+            || shortage.hosts.maintained + counts.count(&[Up, Pending]) - shortage.hosts.failed
+                >= needed(&shortage.group);
         let hosts_will_page = counts.count(&[Gathering, Unannounced]) > 0;
-        let limit = match own.group.min_up {
+        let limit = match shortage.group.min_up {
             Some(min) if may_suffice || hosts_will_page => min.after.max(NONE_UP),
             Some(min) => min.after,
             None => NONE_UP,
@@ -258,20 +268,20 @@ impl Groups {
         // A group with repeated brief shortages must still become due.
         let gathered = (time.since()? + GROUP_GATHER).min(time.reaches(limit + MAX_SKEW)?);
         let emptied = none_up.map(|since| since + GROUP_GATHER);
-        Some(time.reaches(limit)?.max(gathered).max(own.hold))
+        Some(time.reaches(limit)?.max(gathered).max(shortage.hold))
             .max(late)
             .max(emptied)
     }
 
     pub fn next_due(&self, clock: Clock) -> Option<Clock> {
         self.unannounced()
-            .filter_map(|own| own.due)
+            .filter_map(|shortage| shortage.due)
             .filter(|&due| due > clock)
             .min()
     }
 
     pub fn since(&self, group: &str) -> u64 {
-        self.memories.get(group).map_or(0, |own| own.since)
+        self.memories.get(group).map_or(0, |memory| memory.since)
     }
 
     /// Returns whether too few hosts of a group work, without an excuse.
@@ -283,11 +293,13 @@ impl Groups {
 
     /// Notes the groups whose maintenance has begun or ended. Returns whether there are any.
     pub fn note_windows(&mut self, step: &Step<'_>) -> bool {
-        let differs = |own: &&Shortage| own.has_window != step.view.excuses(own.key, &own.labels);
+        let differs = |shortage: &&Shortage| {
+            shortage.has_window != step.view.excuses(shortage.key, &shortage.labels)
+        };
         let changed: Vec<_> = self
             .unannounced()
             .filter(differs)
-            .map(|own| own.domain)
+            .map(|shortage| shortage.domain)
             .collect();
         self.changed.extend(&changed);
         !changed.is_empty()
@@ -355,7 +367,7 @@ pub fn add_recipient(known: KnownHosts<'_>, all: &mut Vec<Recipient>, host: Targ
             .inventory
             .settings
             .severity(fleet, host, IncidentKind::Down, Severity::Critical);
-    if let Some(same) = all.iter_mut().find(|own| own.owner == owner) {
+    if let Some(same) = all.iter_mut().find(|recipient| recipient.owner == owner) {
         same.severity = same.severity.max(severity);
         same.labels
             .retain(|name, value| fleet.label_of(target, name) == Some(value));

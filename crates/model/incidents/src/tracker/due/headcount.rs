@@ -48,9 +48,9 @@ pub fn take(
 ) -> HashMap<DomainIndex, Headcount> {
     use Standing::{Announced, Elastic, Gathering, Maintenance, Pending};
     let (fleet, settings) = (known.fleet, step.settings);
-    let unclear =
-        groups.filter(|&own| census[own].count(&[Gathering, Pending, Maintenance, Elastic]) > 0);
-    let mut all: HashMap<_, _> = unclear.map(|own| (own, Headcount::default())).collect();
+    let unclear = groups
+        .filter(|&group| census[group].count(&[Gathering, Pending, Maintenance, Elastic]) > 0);
+    let mut all: HashMap<_, _> = unclear.map(|group| (group, Headcount::default())).collect();
     if all.is_empty() {
         return all;
     }
@@ -58,29 +58,29 @@ pub fn take(
         .inventory
         .unjudged
         .iter()
-        .filter_map(|own| census.group_of(own.0))
+        .filter_map(|listing| census.group_of(listing.0))
     {
-        all.entry(group).and_modify(|own| own.is_unsure = true);
+        all.entry(group).and_modify(|count| count.is_unsure = true);
     }
-    for (host, own) in known.clocks.iter() {
+    for (host, state) in known.clocks.iter() {
         let Some(count) = census.group_of(host).and_then(|group| all.get_mut(&group)) else {
             continue;
         };
         match census.standing(host) {
             Gathering | Pending
                 if matches!(
-                    own.condition,
+                    state.condition,
                     HostCondition::Silent | HostCondition::Unknown
                 ) =>
             {
-                count.silent += u32::from(!own.is_out() && !own.history.is_new());
+                count.silent += u32::from(!state.is_out() && !state.history.is_new());
                 count.is_unsure = true;
             }
-            Pending => count.failed += u32::from(own.is_out() && own.excused_until() <= clock),
+            Pending => count.failed += u32::from(state.is_out() && state.excused_until() <= clock),
             Maintenance => {
                 let is_dead = fleet
                     .target(host)
-                    .is_some_and(|own| step.view.is_known_dead(fleet.key_of(own)));
+                    .is_some_and(|target| step.view.is_known_dead(fleet.key_of(target)));
                 count.maintained += u32::from(!is_dead);
             }
             standing @ (Announced | Elastic) if known.is_elastic(host) => {

@@ -40,19 +40,19 @@ pub fn index(
             entries.insert(host, Entry::Silent);
         }
     }
-    for (&host, own) in &stage.waiting.hosts {
+    for (&host, candidate) in &stage.waiting.hosts {
         if !entries.contains_key(&host)
             && let Some((due, rule)) = stage.deadlines.deadline(known, host)
         {
-            let shared = own
+            let shared = candidate
                 .shared
                 .as_ref()
                 .and_then(|_| deadlines::shared_deadline(known, host))
                 .filter(|&shared| shared < due);
-            let due = shared.unwrap_or(due).max(own.hold);
+            let due = shared.unwrap_or(due).max(candidate.hold);
             let wait = match rule {
                 _ if due <= clock => Wait::Gathering,
-                _ if due == own.hold => Wait::Allowance,
+                _ if due == candidate.hold => Wait::Allowance,
                 _ if shared.is_some() => Wait::Shared,
                 Rule::Backoff => Wait::Backoff,
                 _ => Wait::Deadline,

@@ -32,7 +32,7 @@ impl Restarts {
     pub fn note_up(&mut self, fleet: &Fleet, host: TargetIndex, clock: Clock) {
         let target = fleet.target(host).filter(|_| !self.expected.is_empty());
         if let Some((key, _)) =
-            target.and_then(|own| self.expected.remove_entry(&fleet.key_of(own)))
+            target.and_then(|target| self.expected.remove_entry(&fleet.key_of(target)))
         {
             self.back.insert(key, clock);
             self.has_news = true;

@@ -19,8 +19,8 @@ use crate::{
 
 /// Returns the unannounced and silent hosts that have at least reached a phase.
 pub fn unannounced(facts: &Facts<'_>, topic: &Topic, phase: Phase) -> Vec<TargetIndex> {
-    facts.waiting.select(topic, |own| {
-        own.phase >= phase && own.is_unannounced(facts.now)
+    facts.waiting.select(topic, |candidate| {
+        candidate.phase >= phase && candidate.is_unannounced(facts.now)
     })
 }
 
@@ -49,7 +49,7 @@ pub fn still_down(facts: &Facts<'_>, topic: &Topic) -> Vec<TargetIndex> {
         facts,
         facts
             .waiting
-            .select(topic, |own| own.need == Need::StillDown),
+            .select(topic, |candidate| candidate.need == Need::StillDown),
     )
 }
 
@@ -67,8 +67,8 @@ fn once_gathered(facts: &Facts<'_>, hosts: Vec<TargetIndex>) -> Vec<TargetIndex>
 
 /// Returns the hosts that have never answered, and have had their time to boot.
 pub fn unanswered(facts: &Facts<'_>, topic: &Topic) -> Vec<TargetIndex> {
-    facts.waiting.select(topic, |own| {
-        own.need == Need::NeverAnswered && own.phase > Phase::Gathering
+    facts.waiting.select(topic, |candidate| {
+        candidate.need == Need::NeverAnswered && candidate.phase > Phase::Gathering
     })
 }
 
@@ -76,7 +76,7 @@ pub fn unanswered(facts: &Facts<'_>, topic: &Topic) -> Vec<TargetIndex> {
 pub fn degraded(facts: &Facts<'_>, topic: &Topic) -> Vec<TargetIndex> {
     facts
         .waiting
-        .select(topic, |own| own.phase > Phase::Gathering)
+        .select(topic, |candidate| candidate.phase > Phase::Gathering)
 }
 
 /// Returns when a successor is due for an incident that has grown far beyond its first message, or

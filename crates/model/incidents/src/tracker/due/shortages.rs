@@ -45,7 +45,10 @@ pub fn describe(
 ) -> String {
     let (first, listed) = (
         short[0],
-        short.iter().map(|own| census[own.domain].listed()).sum(),
+        short
+            .iter()
+            .map(|shortage| census[shortage.domain].listed())
+            .sum(),
     );
     let state = match lack(short, false) {
         _ if listed == 0 => "no host is listed",
@@ -57,7 +60,7 @@ pub fn describe(
         Lack::TooFew => "fewer hosts than min_up work",
         _ => "no host works",
     };
-    let names = short.iter().map(|own| own.group.name.to_string());
+    let names = short.iter().map(|shortage| shortage.group.name.to_string());
     let advice = if has_left_healthy { SCALED_TO_ZERO } else { "" };
     match first.group.min_up {
         _ if !is_lone => format!("{state} in {}{advice}", text::names(names, MAX_NAMES)),
@@ -69,9 +72,9 @@ pub fn describe(
 /// A group that has had no working host for five minutes pages for those that it lists.
 pub fn none_up(facts: &Facts<'_>) -> Vec<DueDomain> {
     use Standing::{Gathering, Pending, Stale, Unannounced, Unanswered};
-    let groups = unreported(facts, facts.now, |own| {
-        let since = facts.groups.elastic.none_up_since(&own.group.name);
-        own.group.min_up.is_none() || since.is_some_and(|since| since + NONE_UP <= facts.now)
+    let groups = unreported(facts, facts.now, |shortage| {
+        let since = facts.groups.elastic.none_up_since(&shortage.group.name);
+        shortage.group.min_up.is_none() || since.is_some_and(|since| since + NONE_UP <= facts.now)
     });
     with_hosts(
         facts,
@@ -89,43 +92,43 @@ pub fn last_hosts(facts: &Facts<'_>) -> Vec<DueDomain> {
             .records
             .0
             .values()
-            .filter(|own| own.is_announced);
-        announced.map(|own| own.group).collect::<HashSet<_>>()
+            .filter(|record| record.is_announced);
+        announced.map(|record| record.group).collect::<HashSet<_>>()
     });
-    let is_last = |own: &&Shortage| {
-        let counts = &facts.census[own.domain];
-        !own.hosts.is_unsure
+    let is_last = |shortage: &&Shortage| {
+        let counts = &facts.census[shortage.domain];
+        !shortage.hosts.is_unsure
             && counts.count(&[Standing::Gathering]) == 0
             && counts.count(&[Standing::Unannounced]) == 1
-            && (counts.listed() > 1 || with_removed.contains(&own.key))
+            && (counts.listed() > 1 || with_removed.contains(&shortage.key))
     };
     let mut groups: Vec<_> = facts.groups.unannounced().filter(is_last).collect();
-    groups.sort_by_key(|own| &own.group.name);
+    groups.sort_by_key(|shortage| &shortage.group.name);
     with_hosts(facts, Rule::LastHost, &groups, &[Standing::Unannounced])
 }
 
 /// Returns the groups that are due without a host to page for, followed by those that soon are.
 pub fn whole_groups<'a>(facts: &Facts<'a>) -> Vec<&'a Shortage> {
-    let mut groups = unreported(facts, facts.now + MAX_SKEW, |own| {
+    let mut groups = unreported(facts, facts.now + MAX_SKEW, |shortage| {
         // An elastic group may only be restarting a host, and its page can start a failover.
-        if own.group.min_up.is_some() && !own.is_due(facts.now + GROUP_GATHER) {
+        if shortage.group.min_up.is_some() && !shortage.is_due(facts.now + GROUP_GATHER) {
             return false;
         }
         // The hosts of a group that is not due yet may still come up, or page by themselves.
-        (own.group.min_up.is_some() || !own.has_maintenance)
-            && (own.is_due(facts.now) || !has_waiting_hosts(facts, own))
+        (shortage.group.min_up.is_some() || !shortage.has_maintenance)
+            && (shortage.is_due(facts.now) || !has_waiting_hosts(facts, shortage))
     });
-    if !groups.iter().any(|own| own.is_due(facts.now)) {
+    if !groups.iter().any(|shortage| shortage.is_due(facts.now)) {
         return Vec::new();
     }
-    groups.sort_by_key(|own| (!own.is_due(facts.now), own.domain));
+    groups.sort_by_key(|shortage| (!shortage.is_due(facts.now), shortage.domain));
     groups
 }
 
-fn has_waiting_hosts(facts: &Facts<'_>, own: &Shortage) -> bool {
+fn has_waiting_hosts(facts: &Facts<'_>, shortage: &Shortage) -> bool {
     use Standing::{Gathering, Pending, Unannounced};
-    let counts = &facts.census[own.domain];
-    own.working == 0 && counts.count(&[Pending]) + counts.removed > 0
+    let counts = &facts.census[shortage.domain];
+    shortage.working == 0 && counts.count(&[Pending]) + counts.removed > 0
         || counts.count(&[Gathering, Unannounced]) > 0
 }
 
@@ -139,21 +142,26 @@ fn with_hosts(
     if groups.is_empty() {
         return Vec::new();
     }
-    let mut hosts: HashMap<_, _> = groups.iter().map(|own| (own.domain, Vec::new())).collect();
+    let mut hosts: HashMap<_, _> = groups
+        .iter()
+        .map(|shortage| (shortage.domain, Vec::new()))
+        .collect();
     for host in emergencies::failing(facts, standings) {
         if let Some(domain) = facts.census.group_of(host)
             && facts
                 .waiting
                 .get(host)
-                .is_none_or(|own| own.need != Need::Elastic)
+                .is_none_or(|candidate| candidate.need != Need::Elastic)
         {
-            hosts.entry(domain).and_modify(|own| own.push(host));
+            hosts
+                .entry(domain)
+                .and_modify(|of_group| of_group.push(host));
         }
     }
-    let due = |own: &&Shortage| DueDomain {
+    let due = |shortage: &&Shortage| DueDomain {
         rule,
-        domain: own.domain,
-        hosts: hosts.remove(&own.domain).unwrap_or_default(),
+        domain: shortage.domain,
+        hosts: hosts.remove(&shortage.domain).unwrap_or_default(),
     };
     groups.iter().map(due).collect()
 }
@@ -167,8 +175,8 @@ fn unreported<'a>(
     let due = facts
         .groups
         .unannounced()
-        .filter(|own| own.is_due(by) && wanted(own));
-    let mut due: BTreeMap<_, _> = due.map(|own| (own.key, own)).collect();
+        .filter(|shortage| shortage.is_due(by) && wanted(shortage));
+    let mut due: BTreeMap<_, _> = due.map(|shortage| (shortage.key, shortage)).collect();
     for open in facts
         .open
         .iter()
@@ -184,15 +192,17 @@ fn unreported<'a>(
             continue;
         }
         let lack = open.headline().facts.lack.unwrap_or(Lack::TooFew);
-        let still_holds = |own: &&Shortage| match lack {
+        let still_holds = |shortage: &&Shortage| match lack {
             // The group may have regained a few hosts since, and lost them again.
-            Lack::NoneWorking => age_of_later_loss(facts, own).is_none_or(|age| {
+            Lack::NoneWorking => age_of_later_loss(facts, shortage).is_none_or(|age| {
                 facts.step.age_of(open.headline().opened) <= age + facts.step.settings.resolve_after
             }),
             Lack::TooFew => {
-                own.working > 0 || own.hosts.maintained > 0 || has_waiting_hosts(facts, own)
+                shortage.working > 0
+                    || shortage.hosts.maintained > 0
+                    || has_waiting_hosts(facts, shortage)
             }
-            Lack::ScaledToZero => !should_have_hosts_up(facts, own),
+            Lack::ScaledToZero => !should_have_hosts_up(facts, shortage),
         };
         for member in open.members.values() {
             if due.get(&member.key).is_some_and(still_holds) {
@@ -202,7 +212,7 @@ fn unreported<'a>(
     }
     let mut due: BTreeMap<_, _> = due
         .into_values()
-        .map(|own| (&*own.group.name, own))
+        .map(|shortage| (&*shortage.group.name, shortage))
         .collect();
     for open in facts.open {
         if !due.is_empty() && open.headline().is_outage_of_hosts() {
@@ -215,11 +225,11 @@ fn unreported<'a>(
             } else {
                 due.values()
                     .copied()
-                    .filter(|own| groups.contains(&*own.group.name))
+                    .filter(|shortage| groups.contains(&*shortage.group.name))
                     .collect()
             };
-            for own in reported_by(facts, open, named) {
-                due.remove(&*own.group.name);
+            for shortage in reported_by(facts, open, named) {
+                due.remove(&*shortage.group.name);
             }
         }
     }
@@ -246,16 +256,19 @@ fn reported_by<'a>(
     // An alert from the time before the last host went down does not report this.
     let grown = Duration::from_millis(open.incident.last_growth()) + MAX_VERDICT_WAIT;
     let is_growing = LazyCell::new(|| open.count() > open.incident.affected);
-    named.retain(|own| {
-        let emptied = age_of_later_loss(facts, own)
+    named.retain(|shortage| {
+        let emptied = age_of_later_loss(facts, shortage)
             .map(|age| Duration::from_millis(facts.step.time).saturating_sub(age));
-        let short = Duration::from_millis(facts.groups.since(&own.group.name));
-        own.hosts.reaches_all_owners()
+        let short = Duration::from_millis(facts.groups.since(&shortage.group.name));
+        shortage.hosts.reaches_all_owners()
             && (open.headline().rule == Rule::NoneUp && emptied.is_none()
                 || grown >= short.max(emptied.unwrap_or_default())
                 || *is_growing)
     });
-    let mut unseen: HashMap<_, _> = named.iter().map(|&own| (own.domain, own)).collect();
+    let mut unseen: HashMap<_, _> = named
+        .iter()
+        .map(|&shortage| (shortage.domain, shortage))
+        .collect();
     let affected = open.members.iter().filter(|(_, member)| member.is_affected);
     let groups = affected.filter_map(|(subject, _)| match subject {
         Subject::Host(host) => facts.census.group_of(*host),

@@ -58,18 +58,22 @@ pub fn derive(
         Occasion::Listed { is_booting: false } => Standing::Up,
         Occasion::Changed(counted_by) => {
             let (state, condition) = (known.clocks.get(host), known.clocks.condition(host));
-            let may_be_out = Topic::of_condition(condition).is_some_and(|own| own.kind.is_outage())
+            let may_be_out = Topic::of_condition(condition)
+                .is_some_and(|topic| topic.kind.is_outage())
                 || known.history(host).is_new()
-                || state.is_some_and(|own| own.failed.is_some() || own.is_out());
+                || state.is_some_and(|state| state.failed.is_some() || state.is_out());
             match (counted_by, waiting.get(host)) {
                 _ if *condition == HostCondition::Maintenance => Standing::Maintenance,
                 _ if !may_be_out => Standing::Up,
-                (_, Some(own)) if own.need == Need::Elastic && own.phase > Phase::Gathering => {
+                (_, Some(candidate))
+                    if candidate.need == Need::Elastic && candidate.phase > Phase::Gathering =>
+                {
                     Standing::Elastic
                 }
                 (Some(Pattern::NeverAnswered), _) => Standing::Stale,
                 (Some(_), _) => Standing::Announced,
-                (None, Some(own)) if own.is_unannounced(clock) => match own.phase {
+                (None, Some(candidate)) if candidate.is_unannounced(clock) => match candidate.phase
+                {
                     Phase::Gathering => Standing::Gathering,
                     _ => Standing::Unannounced,
                 },
@@ -77,12 +81,14 @@ pub fn derive(
             }
         }
         Occasion::Gathered => {
-            let own = waiting.get(host)?;
-            match own.need {
-                Need::Elastic if own.topic.kind.is_outage() => Standing::Elastic,
-                Need::NeverAnswered if own.topic.kind == IncidentKind::Unwatched => Standing::Stale,
+            let candidate = waiting.get(host)?;
+            match candidate.need {
+                Need::Elastic if candidate.topic.kind.is_outage() => Standing::Elastic,
+                Need::NeverAnswered if candidate.topic.kind == IncidentKind::Unwatched => {
+                    Standing::Stale
+                }
                 Need::NeverAnswered => Standing::Unanswered,
-                _ if own.is_unannounced(clock) => Standing::Unannounced,
+                _ if candidate.is_unannounced(clock) => Standing::Unannounced,
                 _ => return None,
             }
         }

@@ -70,7 +70,7 @@ pub fn emergencies(facts: &Facts<'_>) -> (Vec<Decision>, Option<Clock>) {
                 && census
                     .domains_of(host)
                     .iter()
-                    .any(|&own| census[own].is_emergency_with(NEVER_ANSWERED))
+                    .any(|&domain| census[domain].is_emergency_with(NEVER_ANSWERED))
         });
         sort(hosts);
         *rule = Rule::HalfUnanswered;

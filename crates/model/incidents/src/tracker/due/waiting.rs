@@ -85,17 +85,17 @@ impl Waiting {
         // A change from one kind of outage to another does not restart the wait.
         let outage = before
             .as_ref()
-            .filter(|own| own.topic.kind.is_outage() && state.is_out());
-        let since = outage.and_then(|own| own.since);
+            .filter(|earlier| earlier.topic.kind.is_outage() && state.is_out());
+        let since = outage.and_then(|earlier| earlier.since);
         let (hold, is_unwatched) = (state.excused_until(), topic.kind == IncidentKind::Unwatched);
         // The verdicts that end an allowance early are gathered like any others.
-        let is_cut_short = |own: &Candidate| {
-            state.is_out() && state.history.allowance.is_zero() && own.hold > clock.max(hold)
+        let is_cut_short = |earlier: &Candidate| {
+            state.is_out() && state.history.allowance.is_zero() && earlier.hold > clock.max(hold)
         };
         let since = since.filter(|_| !is_unwatched && !before.as_ref().is_some_and(is_cut_short));
         let was_out = outage.is_some();
-        let before = before.filter(|own| own.topic == topic && !is_cut_short(own));
-        let mut own = before.unwrap_or_else(|| {
+        let before = before.filter(|earlier| earlier.topic == topic && !is_cut_short(earlier));
+        let mut candidate = before.unwrap_or_else(|| {
             self.arrivals.insert(topic.kind, clock);
             Candidate {
                 topic,
@@ -113,12 +113,14 @@ impl Waiting {
                 is_covered: false,
             }
         });
-        own.hold = match own.phase {
-            Phase::Gathering if is_unwatched => hold.max(own.hold.min(clock + MAX_VERDICT_WAIT)),
+        candidate.hold = match candidate.phase {
+            Phase::Gathering if is_unwatched => {
+                hold.max(candidate.hold.min(clock + MAX_VERDICT_WAIT))
+            }
             Phase::Gathering => hold,
-            _ => hold.min(own.hold),
+            _ => hold.min(candidate.hold),
         };
-        own.need = match own.need {
+        candidate.need = match candidate.need {
             _ if state.history.past == Past::NeverAnswered => Need::NeverAnswered,
             _ if is_unwatched && state.history.past == Past::Unknown => Need::NeverAnswered,
             Need::Orphan => Need::Orphan,
@@ -126,24 +128,24 @@ impl Waiting {
         };
         // A dead host that answers a ping now and then is still out of service.
         if matches!(state.condition, HostCondition::Symptom(_))
-            || state.is_out() && own.since.is_some() && state.history.allowance.is_zero()
+            || state.is_out() && candidate.since.is_some() && state.history.allowance.is_zero()
         {
-            own.since.get_or_insert(clock);
+            candidate.since.get_or_insert(clock);
         } else {
-            (own.since, own.phase) = (None, Phase::Gathering);
+            (candidate.since, candidate.phase) = (None, Phase::Gathering);
         }
-        self.hosts.insert(host, own);
+        self.hosts.insert(host, candidate);
     }
 
     /// Notes which hosts a broken path explains. Their wait starts again when it no longer does.
     /// Returns whether that has changed.
     pub fn cover(&mut self, covered: &[TargetIndex], clock: Clock) -> bool {
         let mut is_changed = false;
-        for (host, own) in &mut self.hosts {
+        for (host, candidate) in &mut self.hosts {
             let is_covered = covered.binary_search(host).is_ok();
-            is_changed |= std::mem::replace(&mut own.is_covered, is_covered) != is_covered;
+            is_changed |= std::mem::replace(&mut candidate.is_covered, is_covered) != is_covered;
             if is_covered {
-                own.since = Some(clock);
+                candidate.since = Some(clock);
             }
         }
         is_changed
@@ -158,7 +160,7 @@ impl Waiting {
         self.longest = self.longest(old, clock);
         let hosts = std::mem::take(&mut self.hosts).into_iter();
         self.hosts = hosts
-            .filter_map(|(host, own)| Some((follow(host)?, own)))
+            .filter_map(|(host, candidate)| Some((follow(host)?, candidate)))
             .collect();
     }
 
@@ -167,7 +169,8 @@ impl Waiting {
     }
 
     pub fn is_at(&self, host: TargetIndex, phase: Phase) -> bool {
-        self.get(host).is_some_and(|own| own.phase == phase)
+        self.get(host)
+            .is_some_and(|candidate| candidate.phase == phase)
     }
 
     pub fn waits_since(&self, host: TargetIndex) -> Option<Clock> {
@@ -176,18 +179,18 @@ impl Waiting {
 
     /// Returns the hosts with this symptom that no incident of hosts explains.
     pub fn with_kind(&self, kind: IncidentKind) -> impl Iterator<Item = TargetIndex> {
-        self.hosts.iter().filter_map(move |(&host, own)| {
-            (own.topic.kind == kind && own.since.is_some()).then_some(host)
+        self.hosts.iter().filter_map(move |(&host, candidate)| {
+            (candidate.topic.kind == kind && candidate.since.is_some()).then_some(host)
         })
     }
 
     /// Notes that another monitor has ended the incident of these hosts.
     pub fn note_orphans(&mut self, orphans: &[TargetIndex]) {
         for host in orphans {
-            if let Some(own) = self.hosts.get_mut(host)
-                && own.need == Need::Failure
+            if let Some(candidate) = self.hosts.get_mut(host)
+                && candidate.need == Need::Failure
             {
-                own.need = Need::Orphan;
+                candidate.need = Need::Orphan;
             }
         }
     }
@@ -195,14 +198,17 @@ impl Waiting {
     /// Notes after a start which hosts have not paged. The peers that know may fail at any time.
     pub fn note_owed(&mut self, step: &Step<'_>, times: Times) {
         if step.role != Role::Alone && times.clock < times.watching + MAX_REJOIN_WAIT {
-            for (&host, own) in &mut self.hosts {
-                own.is_owed |= step.view.is_unannounced_elsewhere(host);
+            for (&host, candidate) in &mut self.hosts {
+                candidate.is_owed |= step.view.is_unannounced_elsewhere(host);
             }
         }
     }
 
     pub fn remove(&mut self, fleet: &Fleet, host: TargetIndex, clock: Clock) {
-        let waited = self.hosts.remove(&host).and_then(|own| own.waited(clock));
+        let waited = self
+            .hosts
+            .remove(&host)
+            .and_then(|candidate| candidate.waited(clock));
         if waited > self.longest.as_ref().map(|longest| longest.0) {
             self.longest = waited.zip(fleet.target(host).map(|target| fleet.id_of(target)));
         }
@@ -212,7 +218,7 @@ impl Waiting {
     pub fn longest(&self, fleet: &Fleet, clock: Clock) -> Option<(Duration, TargetId)> {
         let waits = self
             .iter()
-            .filter_map(|(host, own)| Some((own.waited(clock)?, host)));
+            .filter_map(|(host, candidate)| Some((candidate.waited(clock)?, host)));
         let longest = waits.max();
         let longest =
             longest.and_then(|(time, host)| Some((time, fleet.id_of(fleet.target(host)?))));
@@ -222,23 +228,23 @@ impl Waiting {
     /// Returns the hosts that wait with a symptom, or are about to, in ascending order.
     pub fn iter(&self) -> impl Iterator<Item = (TargetIndex, &Candidate)> {
         let hosts = self.hosts.iter();
-        hosts.filter_map(|(&host, own)| (!own.is_covered).then_some((host, own)))
+        hosts.filter_map(|(&host, candidate)| (!candidate.is_covered).then_some((host, candidate)))
     }
 
     /// Returns the `wanted` hosts with a symptom, in ascending order.
     pub fn select(&self, topic: &Topic, wanted: impl Fn(&Candidate) -> bool) -> Vec<TargetIndex> {
         let hosts = self
             .iter()
-            .filter(|(_, own)| own.topic == *topic && wanted(own));
+            .filter(|(_, candidate)| candidate.topic == *topic && wanted(candidate));
         hosts.map(|(host, _)| host).collect()
     }
 
     /// Returns the symptoms that hosts wait with, the worst first.
     pub fn topics(&self) -> Vec<Topic> {
         let mut topics = Vec::new();
-        for (_, own) in self.iter() {
-            if !topics.contains(&own.topic) {
-                topics.push(own.topic.clone());
+        for (_, candidate) in self.iter() {
+            if !topics.contains(&candidate.topic) {
+                topics.push(candidate.topic.clone());
             }
         }
         topics.sort();
@@ -246,8 +252,13 @@ impl Waiting {
     }
 
     /// Returns when the scope of a host's failure is visible; `None` if it has no symptom yet.
-    pub fn gathered(&self, own: &Candidate, class: &Class, history: &History) -> Option<Clock> {
-        let (since, kind) = (own.since?, own.topic.kind);
+    pub fn gathered(
+        &self,
+        candidate: &Candidate,
+        class: &Class,
+        history: &History,
+    ) -> Option<Clock> {
+        let (since, kind) = (candidate.since?, candidate.topic.kind);
         // Hosts that fail together are pinged up to an interval apart. By default all are
         // critical before the first is dead.
         let notice = match kind {
@@ -270,6 +281,6 @@ impl Waiting {
         let overdue = history
             .overdue(class)
             .map_or(gathered, |overdue| overdue.max(since));
-        Some(gathered.min(overdue).max(own.hold))
+        Some(gathered.min(overdue).max(candidate.hold))
     }
 }

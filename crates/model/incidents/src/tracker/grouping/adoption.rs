@@ -109,7 +109,7 @@ fn reconstruct(facts: &Facts<'_>, offer: &Headline, heard: Clock) -> (Decision, 
         let twins = twins.into_iter().flatten();
         hosts.extend(
             twins
-                .filter(|&own| Some(machines::key(facts.fleet, &topic, own)) == machine)
+                .filter(|&twin| Some(machines::key(facts.fleet, &topic, twin)) == machine)
                 .filter(is_member),
         );
     } else {
@@ -134,7 +134,7 @@ fn reconstruct(facts: &Facts<'_>, offer: &Headline, heard: Clock) -> (Decision, 
         hosts = scopes::within(facts, offer, &candidates);
         hosts.retain(|&host| facts.known.has_labels(offer, host));
         let shared = facts.step.view.members_elsewhere(&offer.id);
-        if offer.pattern == Pattern::Outage && shared.iter().all(|own| own.is_truncated) {
+        if offer.pattern == Pattern::Outage && shared.iter().all(|theirs| theirs.is_truncated) {
             let mut all = [causes_of(facts, &hosts, &candidates), hosts.clone()].concat();
             sort(&mut all);
             if !scopes::is_misnamed(facts, &offer.scope, &all) {
@@ -168,14 +168,14 @@ fn causes_of(
     let domains = facts.domains();
     let mut parents: BTreeSet<_> = hosts
         .iter()
-        .flat_map(|&own| domains.ancestors(own))
+        .flat_map(|&host| domains.ancestors(host))
         .collect();
-    parents.retain(|&own| has(candidates, own) && domains.serves_mostly(own, hosts.len()));
+    parents.retain(|&parent| has(candidates, parent) && domains.serves_mostly(parent, hosts.len()));
     let is_related = |&host: &TargetIndex| {
         domains
             .ancestors(host)
             .chain([host])
-            .any(|own| parents.contains(&own))
+            .any(|ancestor| parents.contains(&ancestor))
     };
     candidates.iter().copied().filter(is_related).collect()
 }

@@ -59,13 +59,13 @@ pub fn narrow(
 /// for each.
 pub fn merge(facts: &Facts<'_>, topic: &Topic, findings: &mut Vec<FailedScope>) {
     let topology = &facts.step.settings.topology;
-    let is_site = |finding: &FailedScope| matches!(&finding.scope, IncidentScope::Labels(own) if own.len() == 1 && topology.first() == Some(&own[0].0));
-    let count = findings.iter().filter(|own| is_site(own)).count();
+    let is_site = |finding: &FailedScope| matches!(&finding.scope, IncidentScope::Labels(labels) if labels.len() == 1 && topology.first() == Some(&labels[0].0));
+    let count = findings.iter().filter(|finding| is_site(finding)).count();
     if topic.kind != IncidentKind::Loss || count <= MAX_SITE_PAGES {
         return;
     }
     let merged = findings
-        .extract_if(.., |own| is_site(own))
+        .extract_if(.., |finding| is_site(finding))
         .reduce(|mut all, next| {
             all.hosts.extend(next.hosts);
             FailedScope {
@@ -92,7 +92,7 @@ pub fn has_new_site(facts: &Facts<'_>, open: &OpenIncident, hosts: &[TargetIndex
     let Some(sites) = applies.then(|| Sites::of(facts.step, open)).flatten() else {
         return false;
     };
-    let members = sites.divide(open.hosts().map(|own| own.0));
+    let members = sites.divide(open.hosts().map(|entry| entry.0));
     sites
         .divide(hosts.iter().copied())
         .iter()
@@ -118,14 +118,14 @@ fn is_everywhere(
     // The bad hosts, and all hosts that could show the symptom.
     let mut counts = BTreeMap::<Site, [u64; 2]>::new();
     for cohort in &domains.cohorts {
-        if wanted.iter().all(|own| cohort.domains.contains(own)) {
+        if wanted.iter().all(|domain| cohort.domains.contains(domain)) {
             counts.entry(sites.among(&cohort.domains)).or_default()[1] += u64::from(cohort.hosts);
         }
     }
     for (host, state) in facts
         .clocks
         .iter()
-        .filter(|own| domains.contains(&extent, own.0))
+        .filter(|entry| domains.contains(&extent, entry.0))
     {
         let [bad, all] = counts.entry(sites.among(domains.of(host))).or_default();
         if state.is_out() || state.condition == HostCondition::Maintenance {
@@ -134,11 +134,11 @@ fn is_everywhere(
             *bad += 1;
         }
     }
-    counts.retain(|_, own| own[1] >= MIN_SHARED_HOSTS.into());
-    let [bad, all] = [0, 1].map(|at| counts.values().map(|own| own[at]).sum::<u64>());
+    counts.retain(|_, count| count[1] >= MIN_SHARED_HOSTS.into());
+    let [bad, all] = [0, 1].map(|at| counts.values().map(|count| count[at]).sum::<u64>());
     let suffering = counts
         .values()
-        .filter(|own| 3 * own[0] * all >= bad * own[1]);
+        .filter(|count| 3 * count[0] * all >= bad * count[1]);
     5 * suffering.count() >= 4 * counts.len()
 }
 

@@ -66,10 +66,10 @@ pub fn shared(facts: &Facts<'_>, topic: &Topic) -> (Vec<Decision>, Vec<TargetInd
     };
     let mut searched = new.clone();
     if is_unsettled && first.is_some_and(|host| can_await_verdicts(facts, host)) {
-        let partial = findings.extract_if(.., |own| {
+        let partial = findings.extract_if(.., |finding| {
             let can_wait =
                 |&host: &TargetIndex| !has(&new, host) || can_await_verdicts(facts, host);
-            is_one_cause && is_partial(facts, topic, own) && own.hosts.iter().all(can_wait)
+            is_one_cause && is_partial(facts, topic, finding) && finding.hosts.iter().all(can_wait)
         });
         loose.extend(partial.flat_map(|finding| finding.hosts));
         sort(&mut loose);
@@ -78,7 +78,8 @@ pub fn shared(facts: &Facts<'_>, topic: &Topic) -> (Vec<Decision>, Vec<TargetInd
         loose.retain(|&host| facts.waiting.waits_since(host).is_some());
         merge_simultaneous(facts, topic, &mut findings, loose);
     }
-    let decide = |own| Decision::of(rule(&own).unwrap_or(Rule::SharedCause), topic, own);
+    let decide =
+        |finding| Decision::of(rule(&finding).unwrap_or(Rule::SharedCause), topic, finding);
     (findings.into_iter().map(decide).collect(), searched)
 }
 
@@ -114,7 +115,7 @@ fn simultaneous(facts: &Facts<'_>, first: TargetIndex, hosts: &[TargetIndex]) ->
     );
     let is_near = |&host: &TargetIndex| {
         (facts.waiting.waits_since(host).zip(since))
-            .is_none_or(|(own, since)| own.abs_diff(since) <= window)
+            .is_none_or(|(host_since, since)| host_since.abs_diff(since) <= window)
     };
     hosts.iter().copied().filter(is_near).collect()
 }
@@ -162,11 +163,13 @@ fn merge_simultaneous(
     if !is_one_cause(facts, topic, &hosts, findings) {
         hosts.clear();
     }
-    let partial = findings.iter().filter(|own| is_partial(facts, topic, own));
+    let partial = findings
+        .iter()
+        .filter(|finding| is_partial(facts, topic, finding));
     let sizes: Vec<_> = partial.map(|finding| finding.hosts.len()).collect();
     let min_scopes = topic.service.as_ref().map_or(MIN_PARTIAL_SCOPES, |_| 2);
     if sizes.len() >= min_scopes || 10 * hosts.len() >= sizes.iter().sum() {
-        let partial = findings.extract_if(.., |own| is_partial(facts, topic, own));
+        let partial = findings.extract_if(.., |finding| is_partial(facts, topic, finding));
         hosts.extend(partial.flat_map(|finding| finding.hosts));
     }
     if !hosts.is_empty() {

@@ -19,8 +19,8 @@ pub fn decide(facts: &Facts<'_>, topic: &Topic, due: &[TargetIndex]) -> Vec<Deci
     if due.is_empty() {
         return Vec::new();
     }
-    let mut bad = facts.waiting.select(topic, |own| {
-        own.phase > Phase::Gathering || own.hold <= facts.now
+    let mut bad = facts.waiting.select(topic, |candidate| {
+        candidate.phase > Phase::Gathering || candidate.hold <= facts.now
     });
     let mut decisions = by_site::stragglers(facts, topic, &mut bad);
     let (findings, mut lone) = scopes::find(facts, topic, &bad);
@@ -30,9 +30,10 @@ pub fn decide(facts: &Facts<'_>, topic: &Topic, due: &[TargetIndex]) -> Vec<Deci
     let decide = |scope, hosts| Decision::new(Rule::Immediate, topic, scope, hosts);
     // If several scopes are each under 5 % affected, blame none.
     let is_sparse = |finding: &FailedScope| 20 * (finding.hosts.len() as u32) < finding.size;
-    let is_scattered = findings.iter().filter(|own| is_sparse(own)).count() >= MIN_PARTIAL_SCOPES;
+    let is_scattered =
+        findings.iter().filter(|finding| is_sparse(finding)).count() >= MIN_PARTIAL_SCOPES;
     if is_scattered || lone.len() > FLOOD_HOSTS.max(facts.step.settings.max_open) {
-        let sparse = findings.extract_if(.., |own| is_scattered && is_sparse(own));
+        let sparse = findings.extract_if(.., |finding| is_scattered && is_sparse(finding));
         lone.extend(sparse.flat_map(|finding| finding.hosts));
         sort(&mut lone);
         decisions.push(decide(IncidentScope::Other, std::mem::take(&mut lone)));
@@ -41,11 +42,11 @@ pub fn decide(facts: &Facts<'_>, topic: &Topic, due: &[TargetIndex]) -> Vec<Deci
     decisions.extend(
         findings
             .into_iter()
-            .map(|own| Decision::of(Rule::Immediate, topic, own)),
+            .map(|finding| Decision::of(Rule::Immediate, topic, finding)),
     );
     let open = facts.open.iter().filter(|open| {
-        let own = open.headline();
-        topic.matches(own) && !own.is_single() && open.takes_hosts()
+        let headline = open.headline();
+        topic.matches(headline) && !headline.is_single() && open.takes_hosts()
     });
     let mut open: Vec<_> = open
         .filter(|open| open.headline().scope != IncidentScope::Other)
@@ -65,7 +66,7 @@ pub fn decide(facts: &Facts<'_>, topic: &Topic, due: &[TargetIndex]) -> Vec<Deci
     for hosts in machines::split(facts.fleet, topic, &lone) {
         decisions.push(decide(machines::scope(facts.fleet, &hosts), hosts));
     }
-    decisions.retain(|own| own.hosts.iter().any(|&host| has(due, host)));
+    decisions.retain(|decision| decision.hosts.iter().any(|&host| has(due, host)));
     decisions
 }
 

@@ -96,7 +96,7 @@ pub fn headline(facts: &Facts<'_>, decision: &Decision) -> Headline {
     };
     let symptoms = hosts.iter().filter_map(|&host| facts.clocks.symptom(host));
     let times = symptoms
-        .map(|own| own.since)
+        .map(|symptom| symptom.since)
         .chain(removed().map(|host| host.since));
     Headline {
         service,
@@ -143,7 +143,7 @@ fn replaced(facts: &Facts<'_>, decision: &Decision) -> u32 {
         .inventory
         .unjudged
         .iter()
-        .filter(|own| facts.clocks.get(own.0).is_none());
+        .filter(|listing| facts.clocks.get(listing.0).is_none());
     let new = facts
         .clocks
         .listings()
@@ -209,10 +209,10 @@ fn most_have(facts: &Facts<'_>, hosts: &[TargetIndex], test: fn(&Cause) -> bool)
 
 fn cause(facts: &Facts<'_>, decision: &Decision, total: u32) -> Option<Opening> {
     let Decision { topic, hosts, .. } = decision;
-    let parent = parents::dead_parent(facts, topic, hosts).map(|(own, _)| own);
+    let parent = parents::dead_parent(facts, topic, hosts).map(|(parent, _)| parent);
     let is_overdue = topic.kind == IncidentKind::Down
         && reply_too_late(facts, parent.as_ref().map_or(hosts, std::slice::from_ref));
-    let parent = parent.and_then(|own| facts.fleet.target(own));
+    let parent = parent.and_then(|parent| facts.fleet.target(parent));
     Some(match (&decision.scope, decision.rule, parent) {
         (IncidentScope::Other, ..) => Opening::Newest(names(facts, decision)),
         (.., Some(parent)) if is_overdue => Opening::BehindOverdue(parent.label().to_string()),
@@ -265,7 +265,7 @@ fn names(facts: &Facts<'_>, decision: &Decision) -> String {
         let end = facts
             .clocks
             .get(host)
-            .and_then(|own| own.clock().reaches(wait));
+            .and_then(|state| state.clock().reaches(wait));
         let is_news = facts.waiting.get(host).is_some();
         // The clock of a host that is only silent is about to start.
         (Reverse(is_news), end.unwrap_or(facts.clock + wait))
@@ -293,21 +293,24 @@ fn names(facts: &Facts<'_>, decision: &Decision) -> String {
 }
 
 /// Rule 4: adds how many hosts of the scope are down in all. For one host that is its group.
-pub fn add_total(facts: &Facts<'_>, draft: &mut Headline, own: &Decision, whole: &Decision) {
+pub fn add_total(facts: &Facts<'_>, draft: &mut Headline, part: &Decision, whole: &Decision) {
     use Standing::{Announced, Elastic, Pending, Stale, Unannounced, Unanswered};
     let census = facts.census;
-    if let IncidentScope::Target(id) = &own.scope {
+    if let IncidentScope::Target(id) = &part.scope {
         let name = &id.group;
         let group = census.find(&IncidentScope::label("group", name));
-        if let Some(group) = group.map(|at| &census[at]).filter(|own| own.listed() > 1) {
+        if let Some(group) = group
+            .map(|at| &census[at])
+            .filter(|domain| domain.listed() > 1)
+        {
             let clocks = facts
                 .clocks
                 .iter()
                 .take_while(|_| group.count(&[Pending]) > 0);
-            let booting = clocks.filter(|&(host, own)| {
+            let booting = clocks.filter(|&(host, state)| {
                 census.standing(host) == Pending
-                    && own.is_out()
-                    && own.history.is_new()
+                    && state.is_out()
+                    && state.history.is_new()
                     && group_of(facts.fleet, host) == &**name
             });
             let down = group
@@ -319,22 +322,22 @@ pub fn add_total(facts: &Facts<'_>, draft: &mut Headline, own: &Decision, whole:
         }
     } else {
         let domains = facts.domains();
-        let is_in_scope = domains.scope_filter(&own.scope);
+        let is_in_scope = domains.scope_filter(&part.scope);
         let others = facts.clocks.iter().filter(|&(host, state)| {
             (state.is_out() || census.standing(host) == Announced || has(&whole.hosts, host))
                 && is_in_scope(host)
-                && !has(&own.hosts, host)
+                && !has(&part.hosts, host)
         });
-        let removed = (whole.removed.len() - own.removed.len()) as u32;
+        let removed = (whole.removed.len() - part.removed.len()) as u32;
         draft.down = draft.count + removed + others.count() as u32;
-        draft.total += removed * u32::from(own.scope != IncidentScope::Other);
+        draft.total += removed * u32::from(part.scope != IncidentScope::Other);
         let total = Some(draft.total).filter(|&total| total > 0);
         draft.down = total.map_or(draft.down, |total| draft.down.min(total));
         if draft.down > draft.count || total.is_none() {
             let total = total.unwrap_or(domains.hosts).max(draft.down);
             if let Some(label) = &facts.step.settings.owner_label
                 && draft.total > 0
-                && (removed > 0 || whole.hosts.iter().any(|&host| !has(&own.hosts, host)))
+                && (removed > 0 || whole.hosts.iter().any(|&host| !has(&part.hosts, host)))
             {
                 draft.facts.owner = Some(Owner {
                     label: label.clone(),

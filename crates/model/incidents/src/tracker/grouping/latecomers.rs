@@ -33,16 +33,16 @@ pub struct Latecomers {
 impl Latecomers {
     pub fn find(facts: &Facts<'_>) -> Self {
         let (waiting, clock) = (facts.waiting.iter(), facts.clock);
-        let waiting = waiting.filter(|(_, own)| {
-            own.phase == Phase::Gathering
-                && (own.hold <= clock || own.topic.kind == IncidentKind::Unwatched)
+        let waiting = waiting.filter(|(_, candidate)| {
+            candidate.phase == Phase::Gathering
+                && (candidate.hold <= clock || candidate.topic.kind == IncidentKind::Unwatched)
         });
         let (mut hosts, mut window) = (Vec::new(), Duration::ZERO);
         let mut machines = Vec::new();
-        for (host, own) in waiting {
+        for (host, candidate) in waiting {
             hosts.push(host);
-            machines.push((machines::key(facts.fleet, &own.topic, host), host));
-            window = match own.need {
+            machines.push((machines::key(facts.fleet, &candidate.topic, host), host));
+            window = match candidate.need {
                 Need::Orphan | Need::StillDown => Duration::MAX,
                 _ => window.max(verdict_window(facts, host)),
             };
@@ -67,12 +67,14 @@ impl Latecomers {
             let machine = open
                 .affected()
                 .next()
-                .map(|own| machines::key(facts.fleet, &Topic::of(headline), own));
-            let first = self.machines.partition_point(|own| Some(own.0) < machine);
+                .map(|host| machines::key(facts.fleet, &Topic::of(headline), host));
+            let first = self
+                .machines
+                .partition_point(|entry| Some(entry.0) < machine);
             let same = self.machines[first..]
                 .iter()
-                .take_while(|own| Some(own.0) == machine);
-            same.map(|own| own.1).collect()
+                .take_while(|entry| Some(entry.0) == machine);
+            same.map(|entry| entry.1).collect()
         } else {
             scopes::within(facts, headline, &self.hosts)
         };
@@ -89,7 +91,7 @@ impl Latecomers {
                 facts
                     .clocks
                     .unannounced_services(host)
-                    .all(|own| own == ServiceFault::PROBE || named.contains(own))
+                    .all(|service| service == ServiceFault::PROBE || named.contains(service))
             });
         }
         members
@@ -98,7 +100,7 @@ impl Latecomers {
 
 fn belongs_to(facts: &Facts<'_>, open: &OpenIncident, host: TargetIndex) -> bool {
     let (headline, past) = (open.headline(), facts.clocks.history(host).past);
-    let Some(own) = facts
+    let Some(candidate) = facts
         .waiting
         .get(host)
         .filter(|_| open.member(host).is_none())
@@ -106,29 +108,30 @@ fn belongs_to(facts: &Facts<'_>, open: &OpenIncident, host: TargetIndex) -> bool
         return false;
     };
     // A firewall that rejects probes sends too few errors for all hosts behind it.
-    let is_rejected = (headline.kind, own.topic.kind) == (IncidentKind::Down, IncidentKind::Zombie)
+    let is_rejected = (headline.kind, candidate.topic.kind)
+        == (IncidentKind::Down, IncidentKind::Zombie)
         && facts
             .clocks
             .unannounced_services(host)
-            .any(|own| own == ServiceFault::PROBE);
+            .any(|service| service == ServiceFault::PROBE);
     let is_recent = facts.clock <= open.opened + verdict_window(facts, host);
     let was_missed = open.is_adopted && open.opened <= facts.watching;
     let has_one_cause =
         reported_half(headline) || !headline.scope.is_unbounded() && headline.rule != Rule::Backoff;
 
-    match own.need {
-        Need::Elastic if own.topic.kind.is_outage() => false,
+    match candidate.need {
+        Need::Elastic if candidate.topic.kind.is_outage() => false,
         _ if !facts.known.has_labels(headline, host) => false,
-        _ if !own.topic.matches(headline) && !is_rejected => false,
+        _ if !candidate.topic.matches(headline) && !is_rejected => false,
         _ if headline.pattern != Pattern::Outage => {
             headline.pattern == Pattern::NeverAnswered
                 && was_missed
                 && past == Past::Unknown
                 && is_undated(facts, host)
         }
-        _ if !own.topic.kind.is_outage() => {
+        _ if !candidate.topic.kind.is_outage() => {
             let is_late = facts.clock <= open.opened + verdict_window(facts, host) / 4;
-            is_late || reported_half(headline) || own.need == Need::Orphan
+            is_late || reported_half(headline) || candidate.need == Need::Orphan
         }
         _ if was_missed && past != Past::NeverAnswered && is_undated(facts, host) => true,
         _ if !failed_with(facts, headline, open.opened, host) => false,
@@ -160,7 +163,7 @@ pub fn failed_with(
         // A large outage strains the monitor, and an excused ping dates a failure too late.
         u32::from(headline.count >= LARGE_OUTAGE)
     };
-    let failed = facts.clocks.get(host).and_then(|own| own.failed);
+    let failed = facts.clocks.get(host).and_then(|state| state.failed);
     failed.is_none_or(|failed| failed <= opened + interval_of(facts.fleet, host) * intervals)
 }
 
@@ -168,7 +171,7 @@ pub fn failed_with(
 /// hosts behind it get their verdicts late. A parent that died long ago may only ignore pings.
 fn is_cut_off(facts: &Facts<'_>, headline: &Headline, opened: Clock, host: TargetIndex) -> bool {
     let has_just_died = |parent| {
-        let failed = facts.clocks.get(parent).and_then(|own| own.failed);
+        let failed = facts.clocks.get(parent).and_then(|state| state.failed);
         let window = interval_of(facts.fleet, parent) * OUTAGE_INTERVALS;
         failed.is_some_and(|failed| opened <= failed + window)
     };
@@ -178,17 +181,20 @@ fn is_cut_off(facts: &Facts<'_>, headline: &Headline, opened: Clock, host: Targe
         && facts
             .fleet
             .target(host)
-            .and_then(|own| parents::outermost_dead(facts, facts.fleet.parents(own.class)))
+            .and_then(|target| parents::outermost_dead(facts, facts.fleet.parents(target.class)))
             .is_some_and(has_just_died)
 }
 
 /// Returns whether a host may have failed, and paged, while this monitor was not watching.
 pub fn is_undated(facts: &Facts<'_>, host: TargetIndex) -> bool {
     let watching = facts.watching + CATCH_UP + interval_of(facts.fleet, host);
-    facts.clocks.get(host).is_some_and(|own| {
-        own.history.past == Past::Unknown || own.failed.is_some_and(|failed| failed <= watching)
+    facts.clocks.get(host).is_some_and(|state| {
+        state.history.past == Past::Unknown || state.failed.is_some_and(|failed| failed <= watching)
     }) && !facts.step.view.is_unannounced_elsewhere(host)
-        && facts.waiting.get(host).is_none_or(|own| !own.is_owed)
+        && facts
+            .waiting
+            .get(host)
+            .is_none_or(|candidate| !candidate.is_owed)
 }
 
 /// Returns for how long after a page the verdict on a host of its outage can arrive.
@@ -205,7 +211,7 @@ pub fn late_parents(facts: &Facts<'_>, hosts: &[TargetIndex]) -> Vec<Decision> {
         facts
             .waiting
             .get(host)
-            .is_some_and(|own| own.topic == Topic::DOWN)
+            .is_some_and(|candidate| candidate.topic == Topic::DOWN)
             && facts.domains().as_parent(host).is_some()
             && recent(facts.open, facts.clock, verdict_window(facts, host)).any(|(_, open)| {
                 let page = open.headline();
@@ -235,6 +241,6 @@ pub fn late_parents(facts: &Facts<'_>, hosts: &[TargetIndex]) -> Vec<Decision> {
 fn has_emergency_behind(facts: &Facts<'_>, parent: TargetIndex) -> bool {
     let (domains, census) = (facts.domains(), facts.census);
     (domains.as_parent(parent))
-        .and_then(|own| census.find(&domains.all[own].scope))
-        .is_some_and(|own| census[own].is_emergency_with(&[Standing::Gathering]))
+        .and_then(|domain| census.find(&domains.all[domain].scope))
+        .is_some_and(|domain| census[domain].is_emergency_with(&[Standing::Gathering]))
 }

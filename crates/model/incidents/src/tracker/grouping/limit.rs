@@ -20,9 +20,9 @@ pub fn has_room(step: &Step<'_>, open: &[OpenIncident], clock: Clock, is_single:
     let reserve = if is_single { most / 10 } else { 0 };
     let recent = recent(open, clock, BURST)
         .map(|(_, open)| open.headline())
-        .filter(|own| {
-            own.scope != IncidentScope::Other
-                && Duration::from_millis(own.opened.abs_diff(step.time)) < BURST
+        .filter(|headline| {
+            headline.scope != IncidentScope::Other
+                && Duration::from_millis(headline.opened.abs_diff(step.time)) < BURST
         });
     recent.count() + reserve < most && open.len() < MAX_STANDING + if is_single { 0 } else { most }
 }

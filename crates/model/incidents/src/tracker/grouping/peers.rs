@@ -46,7 +46,7 @@ pub fn missing_members(
         Some(open) => open
             .shared
             .as_ref()
-            .is_none_or(|own| own.affected != theirs.affected),
+            .is_none_or(|shared| shared.affected != theirs.affected),
         // The page would have a wrong count, so it is left to the monitors that list the hosts.
         None => !theirs.is_truncated,
     });
@@ -57,18 +57,16 @@ pub fn missing_members(
         .sources
         .iter()
         .enumerate()
-        .flat_map(|(source, theirs)| theirs.affected.iter().map(move |own| (source, own)))
-        .filter(|(_, own)| own.0 != ELASTIC_HOSTS)
+        .flat_map(|(source, theirs)| theirs.affected.iter().map(move |member| (source, member)))
+        .filter(|(_, member)| member.0 != ELASTIC_HOSTS)
     {
         if let Some(host) = facts.fleet.find_key(key) {
             missing
                 .listed
                 .extend(awaits(facts, headline, host).then_some(host));
-        } else if let Some(hosts) = address.and_then(|own| {
-            by_address
-                .get_or_init(|| unwell_by_address(facts))
-                .get(&own)
-        }) {
+        } else if let Some(hosts) =
+            address.and_then(|ip| by_address.get_or_init(|| unwell_by_address(facts)).get(&ip))
+        {
             // Under a name that only a minority knows, a host gets no verdict.
             let is_unjudged = |host| {
                 *facts.clocks.condition(host) == HostCondition::Unknown
@@ -88,7 +86,7 @@ pub fn missing_members(
                 })
                 .then_some(key),
             );
-        } else if address.is_none_or(|own| *addresses.entry(own).or_insert(source) == source)
+        } else if address.is_none_or(|ip| *addresses.entry(ip).or_insert(source) == source)
             && named.insert(key)
         {
             missing.unlisted.push(key);
@@ -103,17 +101,19 @@ pub fn missing_members(
         let twins = possible_twins(facts, open, &missing);
         // Rules select by group, and a twin may be another host after all.
         let mut groups = missing.sources.iter().flat_map(|theirs| &theirs.groups);
-        lacks_group = twins > 0 && groups.any(|own| !open.incident.groups.contains(own));
+        lacks_group = twins > 0 && groups.any(|group| !open.incident.groups.contains(group));
         missing
             .unlisted
             .truncate(missing.unlisted.len().saturating_sub(twins));
         let unnamed = open
             .members
             .range(Subject::Key(0)..)
-            .filter(|(_, own)| own.is_affected && !named.contains(&own.key));
-        missing
-            .replaced
-            .extend(unnamed.map(|(_, own)| own.key).take(missing.unlisted.len()));
+            .filter(|(_, member)| member.is_affected && !named.contains(&member.key));
+        missing.replaced.extend(
+            unnamed
+                .map(|(_, member)| member.key)
+                .take(missing.unlisted.len()),
+        );
     }
     sort(&mut missing.listed);
     let changes = missing.listed.len() + missing.unlisted.len() + missing.replaced.len();
@@ -128,13 +128,13 @@ fn unwell_by_address(facts: &Facts<'_>) -> HashMap<IpAddr, Vec<TargetIndex>> {
         .iter()
         .flat_map(|peer| facts.step.view.members_elsewhere(&peer.id))
     {
-        wanted.extend(theirs.affected.iter().filter_map(|own| own.1));
+        wanted.extend(theirs.affected.iter().filter_map(|member| member.1));
     }
     let mut hosts: HashMap<_, Vec<_>> = HashMap::default();
     let unwell = facts.clocks.hosts().into_iter();
-    let unjudged = facts.inventory.unjudged.iter().map(|own| own.0);
+    let unjudged = facts.inventory.unjudged.iter().map(|listing| listing.0);
     for host in unwell.chain(unjudged) {
-        if let Some(address) = facts.known.address(host).filter(|own| wanted.contains(own)) {
+        if let Some(address) = facts.known.address(host).filter(|ip| wanted.contains(ip)) {
             hosts.entry(address).or_default().push(host);
         }
     }
@@ -143,10 +143,11 @@ fn unwell_by_address(facts: &Facts<'_>) -> HashMap<IpAddr, Vec<TargetIndex>> {
 
 /// Returns whether a host lacks an incident, and has a symptom that this one covers.
 fn awaits(facts: &Facts<'_>, headline: &Headline, host: TargetIndex) -> bool {
-    facts.waiting.get(host).is_some_and(|own| {
-        (own.need != Need::Elastic || facts.groups.elastic.needs(facts.fleet, host))
-            && (own.topic.matches(headline)
-                || (own.topic.kind, headline.kind) == (IncidentKind::Unwatched, IncidentKind::Down))
+    facts.waiting.get(host).is_some_and(|candidate| {
+        (candidate.need != Need::Elastic || facts.groups.elastic.needs(facts.fleet, host))
+            && (candidate.topic.matches(headline)
+                || (candidate.topic.kind, headline.kind)
+                    == (IncidentKind::Unwatched, IncidentKind::Down))
     }) && facts.known.reaches(headline, host)
 }
 
@@ -155,18 +156,18 @@ fn awaits(facts: &Facts<'_>, headline: &Headline, host: TargetIndex) -> bool {
 fn possible_twins(facts: &Facts<'_>, open: &OpenIncident, missing: &Missing) -> usize {
     let source = missing.unlisted.first().and_then(|&key| {
         missing.sources.iter().find_map(|theirs| {
-            let (_, address) = theirs.affected.iter().find(|own| own.0 == key)?;
+            let (_, address) = theirs.affected.iter().find(|member| member.0 == key)?;
             Some((theirs, address.is_none()))
         })
     });
-    let Some((theirs, is_unresolved)) = source.filter(|own| !own.0.is_truncated) else {
+    let Some((theirs, is_unresolved)) = source.filter(|found| !found.0.is_truncated) else {
         return 0;
     };
-    let affected = theirs.affected.iter().map(|own| own.0);
+    let affected = theirs.affected.iter().map(|member| member.0);
     let named: HashSet<_> = affected.chain(theirs.well.iter().copied()).collect();
-    let twins = open.hosts().filter(|&(host, own)| {
-        own.is_affected
-            && !named.contains(&own.key)
+    let twins = open.hosts().filter(|&(host, member)| {
+        member.is_affected
+            && !named.contains(&member.key)
             && (is_unresolved || facts.known.address(host).is_none())
     });
     twins.count()

@@ -73,60 +73,60 @@ pub fn by_owner(facts: &Facts<'_>, decision: &Decision) -> Vec<Decision> {
 /// that it takes along.
 pub fn place(
     facts: &Facts<'_>,
-    mut own: Decision,
+    mut part: Decision,
     whole: &Decision,
     has_room: bool,
 ) -> (Placement, Decision) {
-    if own.topic.kind == IncidentKind::Unwatched {
-        return unwatched::place(facts, own, whole);
+    if part.topic.kind == IncidentKind::Unwatched {
+        return unwatched::place(facts, part, whole);
     }
-    if !own.groups.is_empty() {
-        return whole_groups::place(facts, own, has_room);
+    if !part.groups.is_empty() {
+        return whole_groups::place(facts, part, has_room);
     }
     // The owner of a dead parent may have no host in the scope behind it.
-    if own.hosts.len() < whole.hosts.len()
-        && own.removed.is_empty()
-        && !own.is_single()
-        && scopes::within(facts, &draft::headline(facts, &own), &own.hosts).is_empty()
+    if part.hosts.len() < whole.hosts.len()
+        && part.removed.is_empty()
+        && !part.is_single()
+        && scopes::within(facts, &draft::headline(facts, &part), &part.hosts).is_empty()
     {
-        own.scope = scopes::of_all(facts, &own.topic, &own.hosts);
+        part.scope = scopes::of_all(facts, &part.topic, &part.hosts);
     }
-    if own.is_single() {
-        own.scope = machines::scope(facts.fleet, &own.hosts);
+    if part.is_single() {
+        part.scope = machines::scope(facts.fleet, &part.hosts);
     }
-    let mut draft = draft::headline(facts, &own);
+    let mut draft = draft::headline(facts, &part);
     if !has_room && draft.pattern == Pattern::Outage && standing_incident(facts, &draft).is_none() {
-        own.scope = IncidentScope::Other;
-        draft = draft::headline(facts, &own);
+        part.scope = IncidentScope::Other;
+        draft = draft::headline(facts, &part);
     }
     if let Some(at) = standing_incident(facts, &draft)
-        && !(has_room && by_site::has_new_site(facts, &facts.open[at], &own.hosts))
+        && !(has_room && by_site::has_new_site(facts, &facts.open[at], &part.hosts))
     {
-        return (Placement::Join(at), own);
+        return (Placement::Join(at), part);
     }
-    if own.topic.kind.is_outage() && draft.pattern == Pattern::Outage {
-        if !own.is_single() {
+    if part.topic.kind.is_outage() && draft.pattern == Pattern::Outage {
+        if !part.is_single() {
             // Rule 4.
-            let others = facts.waiting.select(&own.topic, |other| {
+            let others = facts.waiting.select(&part.topic, |other| {
                 other.since.is_some() && other.is_unannounced(facts.clock)
             });
-            own.hosts.extend(scopes::within(facts, &draft, &others));
+            part.hosts.extend(scopes::within(facts, &draft, &others));
             // Each overflow takes over the previous one, which bounds their number.
             let previous = same_scope(facts, &draft, |earlier| {
                 earlier.scope == IncidentScope::Other && earlier.severity == draft.severity
             });
             let previous = previous.map(|at| &facts.open[at]);
-            own.hosts
+            part.hosts
                 .extend(previous.into_iter().flat_map(OpenIncident::affected));
-            sort(&mut own.hosts);
-            draft = draft::headline(facts, &own);
+            sort(&mut part.hosts);
+            draft = draft::headline(facts, &part);
             draft
                 .absorbs
                 .extend(previous.map(|open| open.headline().id.clone()));
         }
-        draft::add_total(facts, &mut draft, &own, whole);
+        draft::add_total(facts, &mut draft, &part, whole);
     }
-    (Placement::Open(draft.into()), own)
+    (Placement::Open(draft.into()), part)
 }
 
 /// Returns the incident that succeeds one that has grown.
@@ -148,12 +148,12 @@ fn same_scope(
 ) -> Option<usize> {
     let (topic, owner) = (Topic::of(draft), facts.known.audience_of(draft).owner);
     facts.open.iter().rposition(|open| {
-        let own = open.headline();
-        (own.pattern, &own.scope) == (draft.pattern, &draft.scope)
-            && topic.matches(own)
+        let headline = open.headline();
+        (headline.pattern, &headline.scope) == (draft.pattern, &draft.scope)
+            && topic.matches(headline)
             && !open.wave.is_absorbed
-            && facts.known.audience_of(own).owner == owner
-            && fits(own)
+            && facts.known.audience_of(headline).owner == owner
+            && fits(headline)
     })
 }
 
@@ -162,9 +162,9 @@ fn standing_incident(facts: &Facts<'_>, draft: &Headline) -> Option<usize> {
     if draft.kind.is_outage() && draft.pattern == Pattern::Outage {
         return None;
     }
-    same_scope(facts, draft, |own| {
-        own.severity >= draft.severity
-            && own
+    same_scope(facts, draft, |headline| {
+        headline.severity >= draft.severity
+            && headline
                 .labels
                 .iter()
                 .all(|(name, value)| draft.labels.get(name) == Some(value))

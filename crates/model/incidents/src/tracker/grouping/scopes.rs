@@ -54,12 +54,14 @@ pub fn find(
         explained.extend(as_bad.flat_map(OpenIncident::affected));
     }
     let (mut findings, mut lone) = ask(&explained);
-    let machines = findings.extract_if(.., |own| machines::is_one(facts.fleet, topic, &own.hosts));
+    let machines = findings.extract_if(.., |finding| {
+        machines::is_one(facts.fleet, topic, &finding.hosts)
+    });
     lone.extend(machines.flat_map(|finding| finding.hosts));
     sort(&mut lone);
     for finding in findings
         .iter_mut()
-        .filter(|own| is_misnamed(facts, &own.scope, &own.hosts))
+        .filter(|finding| is_misnamed(facts, &finding.scope, &finding.hosts))
     {
         finding.scope = domains.narrowest(&finding.hosts, &facts.step.settings.topology);
     }
@@ -80,7 +82,9 @@ pub fn of_all(facts: &Facts<'_>, topic: &Topic, hosts: &[TargetIndex]) -> Incide
 /// Returns the decisions for failure domains that are due as a whole.
 pub fn of_domains(facts: &Facts<'_>, due: impl IntoIterator<Item = DueDomain>) -> Vec<Decision> {
     due.into_iter()
-        .flat_map(|own| by_symptom(facts, own.rule, own.domain, own.hosts))
+        .flat_map(|due_domain| {
+            by_symptom(facts, due_domain.rule, due_domain.domain, due_domain.hosts)
+        })
         .collect()
 }
 
@@ -129,17 +133,17 @@ pub fn is_misnamed(facts: &Facts<'_>, scope: &IncidentScope, hosts: &[TargetInde
         domains
             .as_parent(parent)
             .zip(behind.get(&parent))
-            .is_some_and(|(own, hosts)| 2 * hosts > domains.all[own].size)
+            .is_some_and(|(domain, hosts)| 2 * hosts > domains.all[domain].size)
     };
     let mut outside = hosts
         .iter()
         .filter(|&&host| !domains.contains(&extent, host));
     outside.any(|&host| {
         labels.iter().any(|(name, value)| {
-            let own = fleet
+            let actual = fleet
                 .target(host)
                 .and_then(|target| fleet.label_of(target, name));
-            own.is_some_and(|own| own != value) && (name != "group" || !is_cause(host))
+            actual.is_some_and(|actual| actual != value) && (name != "group" || !is_cause(host))
         })
     })
 }

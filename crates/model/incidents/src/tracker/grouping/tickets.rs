@@ -19,9 +19,10 @@ pub fn unanswered_scopes(facts: &Facts<'_>, hosts: &[TargetIndex]) -> Vec<Decisi
         return Vec::new();
     }
     let findings = scopes::find(facts, &Topic::DOWN, hosts).0.into_iter();
-    let findings = findings.filter(|own| is_emergency(own.hosts.len() as u32, own.size));
+    let findings =
+        findings.filter(|finding| is_emergency(finding.hosts.len() as u32, finding.size));
     findings
-        .map(|own| Decision::of(Rule::HalfUnanswered, &Topic::DOWN, own))
+        .map(|finding| Decision::of(Rule::HalfUnanswered, &Topic::DOWN, finding))
         .collect()
 }
 
@@ -50,9 +51,9 @@ pub fn never_answered(facts: &Facts<'_>, mut stale: Vec<TargetIndex>) -> Vec<Dec
 /// Returns the ticket for hosts of one group and owner that came back. It holds no host back.
 pub fn of_restarts(facts: &Facts<'_>, hosts: &[TargetIndex]) -> Option<Placement> {
     let scope = IncidentScope::label("group", group_of(facts.fleet, hosts[0]));
-    let fits = |own: &Headline| {
-        (own.pattern, &own.scope) == (Pattern::Restarts, &scope)
-            && facts.known.reaches(own, hosts[0])
+    let fits = |headline: &Headline| {
+        (headline.pattern, &headline.scope) == (Pattern::Restarts, &scope)
+            && facts.known.reaches(headline, hosts[0])
     };
     if let Some(at) = facts.open.iter().rposition(|open| fits(open.headline())) {
         return Some(Placement::Join(at));

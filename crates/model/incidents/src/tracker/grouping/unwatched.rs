@@ -15,21 +15,21 @@ use crate::{
 
 /// Returns the incident for one owner's part of a `whole` decision. `max_open` does not apply,
 /// because it takes all of that owner's waiting hosts along.
-pub fn place(facts: &Facts<'_>, mut own: Decision, whole: &Decision) -> (Placement, Decision) {
-    own.scope = IncidentScope::Fleet;
-    if own.rule != Rule::NeverAnswered {
-        let mut others = facts.waiting.select(&own.topic, |other| {
+pub fn place(facts: &Facts<'_>, mut part: Decision, whole: &Decision) -> (Placement, Decision) {
+    part.scope = IncidentScope::Fleet;
+    if part.rule != Rule::NeverAnswered {
+        let mut others = facts.waiting.select(&part.topic, |other| {
             matches!(other.need, Need::Failure | Need::Orphan)
         });
         others.retain(|&host| facts.known.history(host).boot <= facts.now);
-        own.hosts.extend(scopes::within(
+        part.hosts.extend(scopes::within(
             facts,
-            &draft::headline(facts, &own),
+            &draft::headline(facts, &part),
             &others,
         ));
-        sort(&mut own.hosts);
+        sort(&mut part.hosts);
     }
-    let mut draft = draft::headline(facts, &own);
+    let mut draft = draft::headline(facts, &part);
     let cause = draft.service.take().unwrap_or_default();
     // Peers call these hosts unannounced until they have a ticket, which prevents an earlier
     // adoption. Release 0.4.0 announces this ticket as a finding, without a pattern.
@@ -40,11 +40,11 @@ pub fn place(facts: &Facts<'_>, mut own: Decision, whole: &Decision) -> (Placeme
         draft.pattern == Pattern::NeverAnswered
             && offer.severity == draft.severity
             && (offer.rule == Rule::Immediate
-                || offer.rule == Rule::NeverAnswered && own.hosts.iter().all(is_covered))
+                || offer.rule == Rule::NeverAnswered && part.hosts.iter().all(is_covered))
             && offer.scope.unwatched_cause() == Some(&cause)
     };
     if let Some(offer) = facts.offers.iter().position(is_same_ticket) {
-        return (Placement::Adopt(offer, Pattern::NeverAnswered), own);
+        return (Placement::Adopt(offer, Pattern::NeverAnswered), part);
     }
     let known = facts
         .open
@@ -55,27 +55,27 @@ pub fn place(facts: &Facts<'_>, mut own: Decision, whole: &Decision) -> (Placeme
         .chain((2..u32::MAX).map(|number| format!("{cause}/{number}")));
     draft.scope = ids
         .map(IncidentScope::Unwatched)
-        .find(|scope| known.clone().all(|own| own.scope != *scope))
+        .find(|scope| known.clone().all(|headline| headline.scope != *scope))
         .unwrap_or_default();
-    draft.labels = facts.domains().labels_of(&own.hosts);
+    draft.labels = facts.domains().labels_of(&part.hosts);
     draft.total = draft.count;
-    let obstacle = facts.step.view.obstacle(own.hosts[0]);
-    let location = location(facts, &own.hosts, &whole.hosts);
+    let obstacle = facts.step.view.obstacle(part.hosts[0]);
+    let location = location(facts, &part.hosts, &whole.hosts);
     (draft.cause, draft.facts) = explanation::unwatched(&location, &cause, obstacle.as_deref());
     draft.add_tally(text::hosts(draft.count));
-    (Placement::Open(draft.into()), own)
+    (Placement::Open(draft.into()), part)
 }
 
 /// Names the scope that is cut off as a whole, or else the first of one owner's hosts.
-fn location(facts: &Facts<'_>, own: &[TargetIndex], whole: &[TargetIndex]) -> String {
-    let (fleet, domains, mut all) = (facts.fleet, facts.domains(), [own, whole].concat());
+fn location(facts: &Facts<'_>, part: &[TargetIndex], whole: &[TargetIndex]) -> String {
+    let (fleet, domains, mut all) = (facts.fleet, facts.domains(), [part, whole].concat());
     sort(&mut all);
     let scope = domains.narrowest(&all, &facts.step.settings.topology);
     let extent = domains.extent(&scope);
     let unwell = facts.clocks.iter().filter(|&(host, _)| {
         facts.census.standing(host) != Standing::Up && domains.contains(&extent, host)
     });
-    match fleet.target(own[0]).map(|target| fleet.id_of(target)) {
+    match fleet.target(part[0]).map(|target| fleet.id_of(target)) {
         Some(id) if all.len() == 1 => format!("{}/{}", id.group, id.target),
         Some(id) if 10 * (unwell.count() as u32) < 9 * domains.size(&extent) => {
             format!("{}/{} and others", id.group, id.target)

@@ -33,7 +33,7 @@ const MAX_SEPARATE: usize = 3;
 pub fn decide(facts: &Facts<'_>, short: &[&Shortage]) -> Vec<Decision> {
     let mut listed: HashMap<_, _> = short
         .iter()
-        .map(|own| (Some(own.domain), Vec::new()))
+        .map(|shortage| (Some(shortage.domain), Vec::new()))
         .collect();
     for (host, _) in facts.fleet.iter().take_while(|_| !short.is_empty()) {
         listed
@@ -42,23 +42,25 @@ pub fn decide(facts: &Facts<'_>, short: &[&Shortage]) -> Vec<Decision> {
     }
     let failures = LazyCell::new(|| facts.inventory.records.last_failures(facts.now));
     let (mut pages, mut notified) = (BTreeMap::<_, Vec<_>>::new(), BTreeSet::new());
-    for own in short {
-        let hosts = &listed[&Some(own.domain)];
-        let has_left_healthy = has_left_healthy(facts, own, hosts, &failures);
+    for shortage in short {
+        let hosts = &listed[&Some(shortage.domain)];
+        let has_left_healthy = has_left_healthy(facts, shortage, hosts, &failures);
         let (lack, recipients) = (
-            shortages::lack(&[own], has_left_healthy),
-            recipients(facts, own, hosts),
+            shortages::lack(&[shortage], has_left_healthy),
+            recipients(facts, shortage, hosts),
         );
         let audience = |to: &Recipient| (lack, to.severity, to.owner.clone());
-        if own.is_due(facts.now) || recipients.iter().all(|to| notified.contains(&audience(to))) {
+        if shortage.is_due(facts.now)
+            || recipients.iter().all(|to| notified.contains(&audience(to)))
+        {
             for recipient in recipients {
                 notified.insert(audience(&recipient));
                 pages
                     .entry((lack, recipient.severity))
                     .or_default()
                     .push(ShortGroup {
-                        key: own.key,
-                        name: own.group.name.clone(),
+                        key: shortage.key,
+                        name: shortage.group.name.clone(),
                         recipient,
                         has_left_healthy,
                     });
@@ -81,16 +83,16 @@ fn divide(facts: &Facts<'_>, groups: Vec<ShortGroup>) -> Vec<Vec<ShortGroup>> {
         return vec![groups];
     }
     let mut by_owner = BTreeMap::<_, BTreeSet<_>>::new();
-    for own in &groups {
+    for group in &groups {
         by_owner
-            .entry(own.recipient.owner.clone())
+            .entry(group.recipient.owner.clone())
             .or_default()
-            .insert(own.key);
+            .insert(group.key);
     }
     let (shared, mut separate): (Vec<_>, Vec<_>) = groups
         .into_iter()
-        .partition(|own| by_owner[&own.recipient.owner].len() > MAX_SEPARATE);
-    separate.retain(|own| facts.groups.short[&own.key].is_due(facts.now));
+        .partition(|group| by_owner[&group.recipient.owner].len() > MAX_SEPARATE);
+    separate.retain(|group| facts.groups.short[&group.key].is_due(facts.now));
     let pages = separate
         .chunk_by(|one, other| one.key == other.key)
         .map(<[_]>::to_vec);
@@ -122,7 +124,9 @@ fn has_left_healthy(
 fn recipients(facts: &Facts<'_>, shortage: &Shortage, listed: &[TargetIndex]) -> Vec<Recipient> {
     let (group, settings) = (&shortage.group, facts.step.settings);
     let memory = facts.groups.memories.get(&*group.name);
-    let mut all = memory.map(|own| own.recipients.clone()).unwrap_or_default();
+    let mut all = memory
+        .map(|memory| memory.recipients.clone())
+        .unwrap_or_default();
     for &host in listed {
         groups::add_recipient(facts.known, &mut all, host);
     }
@@ -133,20 +137,20 @@ fn recipients(facts: &Facts<'_>, shortage: &Shortage, listed: &[TargetIndex]) ->
             labels: BTreeMap::new(),
         });
     }
-    for own in &mut all {
-        own.labels.extend(shortage.labels.clone());
-        own.owner = settings
+    for recipient in &mut all {
+        recipient.labels.extend(shortage.labels.clone());
+        recipient.owner = settings
             .owner_label
             .as_ref()
-            .and_then(|name| own.labels.get(name).cloned());
+            .and_then(|name| recipient.labels.get(name).cloned());
     }
     all
 }
 
 /// Returns the incident for the groups of one owner. Beyond `max_open`, it takes over from the
 /// previous page for several groups, which bounds their number.
-pub fn place(facts: &Facts<'_>, mut own: Decision, has_room: bool) -> (Placement, Decision) {
-    let first = headline(facts, &own.groups, has_room);
+pub fn place(facts: &Facts<'_>, mut decision: Decision, has_room: bool) -> (Placement, Decision) {
+    let first = headline(facts, &decision.groups, has_room);
     let audience = facts.known.audience_of(&first);
     let earlier = facts.open.iter().filter(|open| {
         open.has_several_groups()
@@ -161,7 +165,7 @@ pub fn place(facts: &Facts<'_>, mut own: Decision, has_room: bool) -> (Placement
         for short in facts.groups.failing_in(previous) {
             let mut labels = previous.headline().labels.clone();
             labels.extend(short.labels.clone());
-            own.groups.push(ShortGroup {
+            decision.groups.push(ShortGroup {
                 key: short.key,
                 name: short.group.name.clone(),
                 recipient: Recipient {
@@ -174,26 +178,27 @@ pub fn place(facts: &Facts<'_>, mut own: Decision, has_room: bool) -> (Placement
         }
     }
     let has_any = |open: &&OpenIncident| {
-        own.groups
+        decision
+            .groups
             .iter()
-            .any(|own| open.members.contains_key(&Subject::Key(own.key)))
+            .any(|group| open.members.contains_key(&Subject::Key(group.key)))
     };
-    let mut draft = headline(facts, &own.groups, has_room);
+    let mut draft = headline(facts, &decision.groups, has_room);
     draft.absorbs = earlier
         .filter(has_any)
         .map(|open| open.headline().id.clone())
         .collect();
-    (Placement::Open(draft.into()), own)
+    (Placement::Open(draft.into()), decision)
 }
 
 fn headline(facts: &Facts<'_>, groups: &[ShortGroup], has_room: bool) -> Headline {
     let (first, time) = (&groups[0], facts.step.time);
     let mut short: Vec<_> = groups
         .iter()
-        .map(|own| &facts.groups.short[&own.key])
+        .map(|group| &facts.groups.short[&group.key])
         .collect();
-    short.sort_by_key(|own| own.domain);
-    short.dedup_by_key(|own| own.domain);
+    short.sort_by_key(|shortage| shortage.domain);
+    short.dedup_by_key(|shortage| shortage.domain);
     let is_lone = has_room && short.len() == 1;
     let scope = IncidentScope::label("group", if is_lone { &first.name } else { SEVERAL_GROUPS });
     let (mut labels, severity) = (first.recipient.labels.clone(), first.recipient.severity);
@@ -202,9 +207,9 @@ fn headline(facts: &Facts<'_>, groups: &[ShortGroup], has_room: bool) -> Headlin
     }
     let since = groups
         .iter()
-        .map(|own| facts.groups.since(&own.name))
+        .map(|group| facts.groups.since(&group.name))
         .filter(|&since| since > 0);
-    let is_elastic = short.iter().all(|own| own.group.min_up.is_some());
+    let is_elastic = short.iter().all(|shortage| shortage.group.min_up.is_some());
     Headline {
         cause: shortages::describe(facts.census, &short, is_lone, first.has_left_healthy),
         facts: IncidentFacts {

@@ -47,7 +47,7 @@ impl HostRecord {
         let marks = Marks::of(target);
         Self {
             aliases: [marks.exact, marks.endpoint],
-            marks: Some([marks.name, marks.address]).filter(|&own| own != [marks.endpoint; 2]),
+            marks: Some([marks.name, marks.address]).filter(|&pair| pair != [marks.endpoint; 2]),
             group,
             ..Self::default()
         }
@@ -107,17 +107,17 @@ impl Records {
     /// Returns the removed hosts that count for rule 3.
     pub fn unannounced(&self) -> impl Iterator<Item = (u64, &RemovedHost)> {
         let left = self.0.iter();
-        let left = left.filter(|(_, own)| own.left.is_some() && !own.is_announced);
-        left.filter_map(|(&key, own)| Some((key, own.removed.as_deref()?)))
+        let left = left.filter(|(_, record)| record.left.is_some() && !record.is_announced);
+        left.filter_map(|(&key, record)| Some((key, record.removed.as_deref()?)))
     }
 
     /// Returns when each group last lost a failing host, by the key of the group.
     pub fn last_failures(&self, clock: Clock) -> HashMap<u64, Clock> {
         let mut groups: HashMap<_, Clock> = HashMap::default();
-        for own in self.0.values() {
-            if own.has_failed || own.is_announced || own.removed.is_some() {
-                let last = groups.entry(own.group).or_default();
-                *last = own.left.unwrap_or(clock).max(*last);
+        for record in self.0.values() {
+            if record.has_failed || record.is_announced || record.removed.is_some() {
+                let last = groups.entry(record.group).or_default();
+                *last = record.left.unwrap_or(clock).max(*last);
             }
         }
         groups
@@ -125,11 +125,14 @@ impl Records {
 
     /// Lets new hosts take the place of removed ones, the oldest first. `new` counts them by group.
     pub fn replace(&mut self, mut new: HashMap<&str, usize>) {
-        let removed = self.0.values_mut().filter(|own| own.removed.is_some());
+        let removed = self
+            .0
+            .values_mut()
+            .filter(|record| record.removed.is_some());
         let mut removed: Vec<_> = removed.collect();
-        removed.sort_by_key(|own| own.left);
-        for own in removed {
-            own.removed.take_if(|host| {
+        removed.sort_by_key(|record| record.left);
+        for record in removed {
+            record.removed.take_if(|host| {
                 let count = new.get_mut(&*host.id.group).filter(|count| **count > 0);
                 count.map(|count| *count -= 1).is_some()
             });
@@ -140,16 +143,19 @@ impl Records {
     /// The announced hosts of a group that `is_short` stay, because they keep its page open.
     pub fn expire(&mut self, clock: Clock, is_short: impl Fn(u64) -> bool) -> Option<Clock> {
         let mut excess = self.0.len().saturating_sub(MAX_UNLISTED);
-        self.0.retain(|_, own| {
-            let age = clock.saturating_sub(own.left.unwrap_or(clock));
-            own.removed.take_if(|_| age >= MEMORY);
-            let is_excess = excess > 0 && own.history.downtime.since().is_none();
+        self.0.retain(|_, record| {
+            let age = clock.saturating_sub(record.left.unwrap_or(clock));
+            record.removed.take_if(|_| age >= MEMORY);
+            let is_excess = excess > 0 && record.history.downtime.since().is_none();
             excess -= usize::from(is_excess);
             !is_excess
-                && (age < MEMORY || own.is_announced && (age < RETENTION || is_short(own.group)))
+                && (age < MEMORY
+                    || record.is_announced && (age < RETENTION || is_short(record.group)))
         });
-        let removed = self.0.values().filter(|own| own.removed.is_some());
-        removed.filter_map(|own| Some(own.left? + MEMORY)).min()
+        let removed = self.0.values().filter(|record| record.removed.is_some());
+        removed
+            .filter_map(|record| Some(record.left? + MEMORY))
+            .min()
     }
 }
 

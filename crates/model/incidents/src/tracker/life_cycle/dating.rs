@@ -43,12 +43,14 @@ fn date_start(step: &Step<'_>, open: &mut OpenIncident, locale: &Locale) {
     let headline = &mut incident.headline;
     incident.onset = match onset {
         // All monitors must export the labels of the one that opened the incident.
-        Some(own) if is_adopted => {
+        Some(local_onset) if is_adopted => {
             let lead = Duration::from_millis(headline.opened.saturating_sub(headline.since));
             let is_near = |time: u64| {
                 Duration::from_millis(time.abs_diff(headline.since)) <= Timing::MAX_ERROR
             };
-            if lead > Timing::MAX_ERROR || matches!(own, Timing::Dated(time) if is_near(time)) {
+            if lead > Timing::MAX_ERROR
+                || matches!(local_onset, Timing::Dated(time) if is_near(time))
+            {
                 Some(Timing::Dated(headline.since))
             } else {
                 Some(Timing::Noticed)

@@ -25,7 +25,8 @@ pub fn measure(step: &Step<'_>, open: &mut OpenIncident) {
     let (shown, headline) = (open.incident.measurement, open.headline());
     if members.is_empty() {
         // Sites that wait for their next incident still suffer.
-        let is_waiting = (open.hosts()).any(|(_, own)| own.is_affected && own.claim.is_leaving());
+        let is_waiting =
+            (open.hosts()).any(|(_, member)| member.is_affected && member.claim.is_leaving());
         if open.recovered.is_some() && !is_waiting && !open.incident.worst_sites.is_empty() {
             open.edit().worst_sites.clear();
             open.edit().worst_site.clear();
@@ -62,19 +63,20 @@ fn measured_members(step: &Step<'_>, open: &OpenIncident) -> Vec<TargetIndex> {
             let members = open
                 .among(scope)
                 .into_iter()
-                .filter(|own| own.1 == Claim::Explains);
-            Some(members.map(|own| own.0).collect::<Vec<_>>())
-                .filter(|own| own.len() >= MIN_SHARED_HOSTS as usize)
+                .filter(|entry| entry.1 == Claim::Explains);
+            Some(members.map(|entry| entry.0).collect::<Vec<_>>())
+                .filter(|hosts| hosts.len() >= MIN_SHARED_HOSTS as usize)
         });
         return lossy.flatten().collect();
     }
     let Some(sites) = Sites::of(step, open) else {
         return Vec::new();
     };
-    let is_failing = |&host: &TargetIndex| open.member(host).is_some_and(|own| own.was_failing);
+    let is_failing =
+        |&host: &TargetIndex| open.member(host).is_some_and(|member| member.was_failing);
     let mut parts = sites.divide(open.affected().filter(is_failing));
     parts.retain(|site, hosts| {
-        site.is_some_and(|own| 2 * hosts.len() as u32 > sites.domains.all[own].size)
+        site.is_some_and(|domain| 2 * hosts.len() as u32 > sites.domains.all[domain].size)
     });
     parts.into_values().flatten().collect()
 }
@@ -183,7 +185,7 @@ pub fn name_worst(step: &Step<'_>, open: &mut OpenIncident, members: &[TargetInd
     };
     if open.is_changed || !ranked.iter().any(is_still_worst) {
         open.edit().worst_site.clone_from(&ranked[0].1);
-        open.edit().worst_sites = text::names(ranked.into_iter().map(|own| own.1), MAX_NAMES);
+        open.edit().worst_sites = text::names(ranked.into_iter().map(|site| site.1), MAX_NAMES);
     }
 }
 
@@ -212,7 +214,7 @@ pub fn lossier_parts(
         return Vec::new();
     }
     let (scopes, mut leaving) = (step.view.lossy_scopes(), Vec::new());
-    for scope in scopes.iter().filter(|own| own.len() < members.len()) {
+    for scope in scopes.iter().filter(|scope| scope.len() < members.len()) {
         let mut part = scope.clone();
         part.retain(|&host| has(members, host));
         // Reading all other members for each scope would cost quadratic time.
@@ -222,9 +224,9 @@ pub fn lossier_parts(
             .map(|run| run[mix(run[0].0.into()) as usize % run.len()]);
         let rest = others.filter(|&host| !has(scope, host));
         if 2 * part.len() > scope.len()
-            && let Some((own, true)) = loss(step, &part)
+            && let Some((part_loss, true)) = loss(step, &part)
             && loss(step, &rest.collect::<Vec<_>>())
-                .is_some_and(|(rest, _)| own >= f64::from(LOSS_FACTOR) * rest)
+                .is_some_and(|(rest, _)| part_loss >= f64::from(LOSS_FACTOR) * rest)
         {
             leaving.extend(part);
         }
@@ -273,16 +275,16 @@ fn critical_sites(
         .into_values()
         .filter_map(|hosts| Some((loss(step, &sample(&hosts, count))?, hosts)))
         .collect();
-    let (critical, mild): (Vec<_>, Vec<_>) = losses.into_iter().partition(|own| own.0.1);
+    let (critical, mild): (Vec<_>, Vec<_>) = losses.into_iter().partition(|part| part.0.1);
     let interval = interval_of(step.view.fleet(), critical.first()?.1[0]);
-    let mild: Vec<_> = mild.into_iter().flat_map(|own| own.1).collect();
-    let (usual, _) = loss(step, &mild).filter(|own| !own.1)?;
+    let mild: Vec<_> = mild.into_iter().flat_map(|part| part.1).collect();
+    let (usual, _) = loss(step, &mild).filter(|measured| !measured.1)?;
     // One of many small sites is above 10 % by chance, most of all while the loss is new.
     let age = clock.saturating_sub(open.opened).div_duration_f64(interval);
     let pings = (1.0 + age / 2.0).min(RECENT.into());
-    let certain = critical.into_iter().filter(|((own, _), hosts)| {
+    let certain = critical.into_iter().filter(|((part_loss, _), hosts)| {
         let error = (usual / (pings * sample(hosts, count).len() as f64)).sqrt();
-        own - usual > MIN_STANDARD_ERRORS * error && hosts.iter().any(can_escalate)
+        part_loss - usual > MIN_STANDARD_ERRORS * error && hosts.iter().any(can_escalate)
     });
-    Some(certain.flat_map(|own| own.1).collect::<Vec<_>>()).filter(|hosts| !hosts.is_empty())
+    Some(certain.flat_map(|part| part.1).collect::<Vec<_>>()).filter(|hosts| !hosts.is_empty())
 }

@@ -227,7 +227,8 @@ impl<'b> Intake<'_, 'b> {
             return;
         }
         let scope = shared_scope(first);
-        let fits = |own: &Headline| own.scope == scope && own.severity >= first.severity;
+        let fits =
+            |headline: &Headline| headline.scope == scope && headline.severity >= first.severity;
         let is_live = |open: &OpenIncident| {
             // Unlike hosts, findings leave as soon as they recover, so a recovery does not end the
             // wave.
@@ -257,10 +258,10 @@ impl<'b> Intake<'_, 'b> {
     }
 
     fn adopt_single(&mut self, finding: &Finding) -> bool {
-        let fits = |own: &Headline| {
-            own.kind == finding.kind
-                && own.scope.finding() == Some(&finding.id)
-                && has_reached(finding, own.severity)
+        let fits = |headline: &Headline| {
+            headline.kind == finding.kind
+                && headline.scope.finding() == Some(&finding.id)
+                && has_reached(finding, headline.severity)
         };
         let adopted = self.ledger.adopt(fits);
         adopted.map(|at| self.join(at, &[finding])).is_some()

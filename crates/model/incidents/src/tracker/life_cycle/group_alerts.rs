@@ -34,7 +34,7 @@ pub fn follow_peers(groups: &Groups, step: &Step<'_>, ledger: &mut Ledger) {
 fn add_named(groups: &Groups, step: &Step<'_>, ledger: &mut Ledger, at: usize) {
     let open = &mut ledger.open[at];
     let mut new = named(groups, step, open.headline(), open.is_new);
-    new.retain(|own| !open.members.contains_key(&Subject::Key(own.key)));
+    new.retain(|shortage| !open.members.contains_key(&Subject::Key(shortage.key)));
     if !new.is_empty() {
         for theirs in step.view.members_elsewhere(&open.headline().id) {
             open.edit().note_labels(None, theirs.values.iter());
@@ -42,7 +42,8 @@ fn add_named(groups: &Groups, step: &Step<'_>, ledger: &mut Ledger, at: usize) {
         members::add_groups(
             ledger,
             at,
-            new.iter().map(|own| (&*own.group.name, &own.labels)),
+            new.iter()
+                .map(|shortage| (&*shortage.group.name, &shortage.labels)),
         );
     }
 }
@@ -58,14 +59,19 @@ fn named<'a>(
     let of_peer = |theirs: Arc<SharedMembers>| -> Vec<_> {
         // Thousands of names do not fit into a message.
         if theirs.groups.is_empty() && is_new {
-            let fits = |own: &&Shortage| {
-                let agrees = |(name, value)| own.labels.get(name).is_none_or(|own| own == value);
-                !own.is_announced
-                    && groups.since(&own.group.name) <= headline.opened
+            let fits = |shortage: &&Shortage| {
+                let agrees = |(name, value)| {
+                    shortage
+                        .labels
+                        .get(name)
+                        .is_none_or(|actual| actual == value)
+                };
+                !shortage.is_announced
+                    && groups.since(&shortage.group.name) <= headline.opened
                     && headline.labels.iter().all(agrees)
                     && Some(shortages::lack(
-                        &[own],
-                        headline.is_scaled_to_zero() && own.group.min_up.is_none(),
+                        &[shortage],
+                        headline.is_scaled_to_zero() && shortage.group.min_up.is_none(),
                     )) == headline.facts.lack
             };
             return groups.short.values().filter(fits).collect();
@@ -81,7 +87,7 @@ fn named<'a>(
                 .flat_map(of_peer),
         );
     }
-    named.retain(|own| own.due.is_some());
+    named.retain(|shortage| shortage.due.is_some());
     named
 }
 
@@ -90,8 +96,8 @@ fn named<'a>(
 pub fn review(groups: &Groups, census: &Census, step: &Step<'_>, ledger: &mut Ledger) -> bool {
     let needing_hosts = LazyCell::new(|| {
         let all = step.view.fleet().groups.iter();
-        all.filter(|own| !own.gone && groups::needed(own) > 0)
-            .map(|own| Group::key(&own.name))
+        all.filter(|group| !group.gone && groups::needed(group) > 0)
+            .map(|group| Group::key(&group.name))
             .collect::<HashSet<_>>()
     });
     let (now, mut has_left) = ((ledger.clock, step.time), false);
@@ -117,7 +123,10 @@ pub fn review(groups: &Groups, census: &Census, step: &Step<'_>, ledger: &mut Le
         };
         recovery::refresh(open, now, linger, |_, member| {
             match groups.short.get(&member.key) {
-                Some(own) if own.due.is_some() && !step.view.excuses(own.key, &own.labels) => {
+                Some(shortage)
+                    if shortage.due.is_some()
+                        && !step.view.excuses(shortage.key, &shortage.labels) =>
+                {
                     Status::Failing
                 }
                 None if needing_hosts.contains(&member.key) => Status::Well,
@@ -128,7 +137,9 @@ pub fn review(groups: &Groups, census: &Census, step: &Step<'_>, ledger: &mut Le
         let (short, is_lone) = (groups.failing_in(open), !open.has_several_groups());
         if let Some(first) = short.first() {
             let has_left_healthy = open.headline().is_scaled_to_zero()
-                && short.iter().all(|own| census[own.domain].listed() == 0);
+                && short
+                    .iter()
+                    .all(|shortage| census[shortage.domain].listed() == 0);
             let detail = shortages::describe(census, &short, is_lone, has_left_healthy);
             open.is_changed |= detail != open.detail;
             open.detail = detail;

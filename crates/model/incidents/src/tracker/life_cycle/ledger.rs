@@ -203,8 +203,9 @@ impl Ledger {
     pub fn create(&mut self, mut draft: Headline) -> usize {
         if draft.scope.has_waves() {
             let earlier = self.open.iter().map(OpenIncident::headline);
-            let earlier = earlier.filter(|own| own.kind == draft.kind && own.scope == draft.scope);
-            draft.wave = earlier.map(|own| own.wave + 1).max().unwrap_or(0);
+            let earlier = earlier
+                .filter(|headline| headline.kind == draft.kind && headline.scope == draft.scope);
+            draft.wave = earlier.map(|headline| headline.wave + 1).max().unwrap_or(0);
         }
         let alike = self.adopt(|offer| offer.is_alike(&draft));
         alike.unwrap_or_else(|| self.push_own(draft))
@@ -217,12 +218,12 @@ impl Ledger {
             .iter()
             .map(OpenIncident::headline)
             .chain(&self.offers);
-        let earlier = known.filter(|own| {
-            (own.kind, &own.scope) == (draft.kind, &draft.scope)
+        let earlier = known.filter(|headline| {
+            (headline.kind, &headline.scope) == (draft.kind, &draft.scope)
                 && (draft.scope.has_waves()
-                    || (own.severity, &own.service) == (draft.severity, &draft.service))
+                    || (headline.severity, &headline.service) == (draft.severity, &draft.service))
         });
-        draft.wave = earlier.map(|own| own.wave + 1).max().unwrap_or(0);
+        draft.wave = earlier.map(|headline| headline.wave + 1).max().unwrap_or(0);
         self.push_own(draft)
     }
 

@@ -30,8 +30,13 @@ pub fn join(
     let kind = open.headline().kind;
     open.wave.last_arrival = Some(clock);
     for &host in hosts {
-        let own = waiting.get(host).map(|own| own.topic.kind);
-        open.add_host(fleet, host, own == Some(IncidentKind::Zombie), clock);
+        let waiting_kind = waiting.get(host).map(|candidate| candidate.topic.kind);
+        open.add_host(
+            fleet,
+            host,
+            waiting_kind == Some(IncidentKind::Zombie),
+            clock,
+        );
         if let Some(member) = open.member(host).filter(|_| kind == IncidentKind::Zombie) {
             let named = known.clocks.unannounced_services(host).map(str::to_owned);
             open.services.insert(member.key, named.collect());
@@ -184,7 +189,9 @@ pub fn hand_over(open: &mut OpenIncident, subject: Subject, successor: &Headline
     let member = open.members.remove(&subject);
     open.is_changed = true;
     // A host that came back from routine work and fails later has nothing to do with it.
-    if open.headline().pattern.ticket().is_some() && member.is_some_and(|own| !own.is_affected) {
+    if open.headline().pattern.ticket().is_some()
+        && member.is_some_and(|member| !member.is_affected)
+    {
         return;
     }
     let successors = &mut open.edit().successors;

@@ -85,10 +85,12 @@ impl Paths {
             let is_alike = match (step.view.measure(kind, &at_ends), *measurement) {
                 _ if is_cut => open.recovered.is_none() || open.incident.affected > 0,
                 (
-                    Some(Measurement::Loss { permille: own, .. }),
+                    Some(Measurement::Loss {
+                        permille: of_hosts, ..
+                    }),
                     Some(Measurement::Loss { permille, .. }),
-                ) => own <= LOSS_FACTOR * permille || matches!(scope, MeshScope::Host(_)),
-                (own, _) => own.is_some(),
+                ) => of_hosts <= LOSS_FACTOR * permille || matches!(scope, MeshScope::Host(_)),
+                (measured, _) => measured.is_some(),
             };
             if is_alike {
                 self.with_symptoms
@@ -185,13 +187,13 @@ fn open_about<'a>(
     scope: &MeshScope,
 ) -> Option<&'a Headline> {
     let mut open = ledger.open.iter().map(OpenIncident::headline);
-    open.find(|own| is_about(own, kind, scope))
+    open.find(|headline| is_about(headline, kind, scope))
 }
 
 fn needs_incident(path: &BrokenPath, step: &Step<'_>, ledger: &Ledger) -> bool {
-    if let Some(own) = open_about(ledger, path.kind, &path.scope) {
-        return usual_severity(path) > own.severity
-            && describe(path, step).is_some_and(|new| new.headline.severity > own.severity);
+    if let Some(headline) = open_about(ledger, path.kind, &path.scope) {
+        return usual_severity(path) > headline.severity
+            && describe(path, step).is_some_and(|new| new.headline.severity > headline.severity);
     }
     // A path that comes and goes is one incident.
     open_about(ledger, IncidentKind::Partition, &path.scope).is_none()

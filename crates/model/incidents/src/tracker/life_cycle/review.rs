@@ -211,7 +211,11 @@ fn dead_remainder(
 /// They would keep its incident open, and the scope's next fault would join that without a page.
 fn hidden_remainder(clocks: &Clocks, open: &OpenIncident) -> Vec<TargetIndex> {
     let is_worse = |kind: IncidentKind| kind.is_outage() || kind < open.headline().kind;
-    let is_hidden = |host| clocks.symptom(host).is_some_and(|own| is_worse(own.kind));
+    let is_hidden = |host| {
+        clocks
+            .symptom(host)
+            .is_some_and(|symptom| is_worse(symptom.kind))
+    };
     let staying = || {
         let hosts = open.hosts();
         hosts.filter_map(|(host, member)| (!member.claim.is_leaving()).then_some(host))

@@ -70,10 +70,15 @@ pub fn share(known: KnownHosts<'_>, ledger: &mut Ledger) -> SharedOutages {
             open.shared.insert(members).clone(),
         )
     });
-    let down = known.clocks.iter().filter(|(_, own)| match &own.condition {
-        HostCondition::Symptom(own) => own.kind.is_outage() && own.kind != IncidentKind::Unwatched,
-        _ => false,
-    });
+    let down = known
+        .clocks
+        .iter()
+        .filter(|(_, state)| match &state.condition {
+            HostCondition::Symptom(symptom) => {
+                symptom.kind.is_outage() && symptom.kind != IncidentKind::Unwatched
+            }
+            _ => false,
+        });
     SharedOutages {
         members: members.collect(),
         down: down
@@ -85,10 +90,10 @@ pub fn share(known: KnownHosts<'_>, ledger: &mut Ledger) -> SharedOutages {
 }
 
 fn members_to_share(known: KnownHosts<'_>, open: &OpenIncident) -> SharedMembers {
-    let affected = || open.hosts().filter(|(_, own)| own.is_affected);
+    let affected = || open.hosts().filter(|(_, member)| member.is_affected);
     let has_group = |is_elastic| {
-        known.fleet.groups.iter().any(|own| {
-            own.min_up.is_some() == is_elastic && open.incident.groups.contains(&*own.name)
+        known.fleet.groups.iter().any(|group| {
+            group.min_up.is_some() == is_elastic && open.incident.groups.contains(&*group.name)
         })
     };
     let is_mixed = open.incident.groups.len() > 1
@@ -99,16 +104,16 @@ fn members_to_share(known: KnownHosts<'_>, open: &OpenIncident) -> SharedMembers
     let affected: Vec<_> = has_elastic
         .then_some((ELASTIC_HOSTS, None))
         .into_iter()
-        .chain(affected().map(|(host, own)| (own.key, known.address(host))))
+        .chain(affected().map(|(host, member)| (member.key, known.address(host))))
         .take(MAX_SHARED)
         .collect();
-    let well = open.hosts().filter(|&(host, own)| {
-        !own.is_affected
+    let well = open.hosts().filter(|&(host, member)| {
+        !member.is_affected
             && (!known.is_elastic(host) || known.clocks.symptom(host).is_none())
             && *known.clocks.condition(host) != HostCondition::Maintenance
     });
     let well: Vec<_> = well
-        .map(|(_, own)| own.key)
+        .map(|(_, member)| member.key)
         .chain((is_mixed && !has_elastic).then_some(ELASTIC_HOSTS))
         .take(MAX_SHARED - affected.len())
         .collect();
@@ -117,7 +122,7 @@ fn members_to_share(known: KnownHosts<'_>, open: &OpenIncident) -> SharedMembers
         groups.retain(|name| {
             open.members
                 .get(&Subject::Key(Group::key(name)))
-                .is_some_and(|own| own.is_affected)
+                .is_some_and(|member| member.is_affected)
         });
         // An empty set would say that the names did not fit.
         groups.insert(SEVERAL_GROUPS.to_owned());

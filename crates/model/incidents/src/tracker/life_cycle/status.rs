@@ -60,17 +60,19 @@ pub fn of_host(
             HostCondition::Symptom(_) if member.is_affected => Status::Unannounced,
             _ => unclear,
         },
-        own if kind == IncidentKind::Unwatched && own != kind => Status::Well,
+        current if kind == IncidentKind::Unwatched && current != kind => Status::Well,
         // Something worse hides whether it has recovered.
-        own if own < kind && !matches!(condition, HostCondition::Suspect(_)) => unclear,
-        own if own == kind && !topic.matches(headline) => Status::Well,
-        own if own.is_outage() && !known.reaches(headline, host) => Status::Unannounced,
-        own if own == kind || own == IncidentKind::Zombie && member.is_zombie => Status::Failing,
+        current if current < kind && !matches!(condition, HostCondition::Suspect(_)) => unclear,
+        current if current == kind && !topic.matches(headline) => Status::Well,
+        current if current.is_outage() && !known.reaches(headline, host) => Status::Unannounced,
+        current if current == kind || current == IncidentKind::Zombie && member.is_zombie => {
+            Status::Failing
+        }
         IncidentKind::Flapping if has_flapped => Status::Well,
         _ if matches!(condition, HostCondition::Suspect(_)) => Status::Well,
         // A host that boots is a zombie until its services have started.
-        own => Status::LessSevere {
-            is_affected: own.is_outage(),
+        current => Status::LessSevere {
+            is_affected: current.is_outage(),
         },
     }
 }
@@ -110,7 +112,7 @@ pub fn of_services(
     let kind = known
         .clocks
         .symptom(host)
-        .map(|own| own.kind)
+        .map(|symptom| symptom.kind)
         .filter(|kind| kind.is_of_services());
     match (state.services.status(named)?, kind) {
         (Status::Failing, Some(kind))
@@ -159,13 +161,16 @@ pub fn of_removed(
             Status::Withdrawn
         };
     };
-    let short = groups.short.get(&record.group).map(|own| &*own.group.name);
+    let short = groups
+        .short
+        .get(&record.group)
+        .map(|shortage| &*shortage.group.name);
     let mut named = incident.groups.iter().map(String::as_str);
     let group = short.or_else(|| named.find(|name| Group::key(name) == record.group));
     let mut labels = record
         .removed
         .as_ref()
-        .map_or(&headline.labels, |own| &own.labels)
+        .map_or(&headline.labels, |removed| &removed.labels)
         .clone();
     labels.extend(group.map(|name| ("group".to_owned(), name.to_owned())));
     let is_page = headline.kind.is_outage() && headline.pattern == Pattern::Outage;

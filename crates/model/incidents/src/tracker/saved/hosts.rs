@@ -71,7 +71,7 @@ fn history_of_silence(silence: Downtime) -> History {
 impl SavedRecords {
     fn iter(&self) -> impl Iterator<Item = (u64, HostRecord)> {
         let fleet = &*self.fleet;
-        let groups: Vec<_> = (fleet.groups.iter().map(|own| Group::key(&own.name))).collect();
+        let groups: Vec<_> = (fleet.groups.iter().map(|group| Group::key(&group.name))).collect();
         let announced = self.announced.iter().filter_map(move |&(host, silence)| {
             let target = fleet.target(host)?;
             let record = HostRecord {
@@ -111,25 +111,28 @@ impl SavedHosts {
         let unjudged = known.inventory.unjudged.iter().take(MAX_UNLISTED);
         let mut hosts: Vec<_> = unjudged.map(|new| new.0).collect();
         let mut announced = Vec::with_capacity(known.clocks.len());
-        for (host, own) in known.clocks.iter() {
+        for (host, state) in known.clocks.iter() {
             let has_symptom = matches!(
-                own.condition,
+                state.condition,
                 HostCondition::Symptom(_) | HostCondition::Silent
             );
             if has_symptom
                 && due.census.standing(host) == Standing::Announced
-                && own.history == history_of_silence(own.history.silence)
-                && own.services.is_empty()
+                && state.history == history_of_silence(state.history.silence)
+                && state.services.is_empty()
             {
-                announced.push((host, own.history.silence));
-            } else if has_symptom || own.history != History::default() || !own.services.is_empty() {
+                announced.push((host, state.history.silence));
+            } else if has_symptom
+                || state.history != History::default()
+                || !state.services.is_empty()
+            {
                 hosts.push(host);
             }
         }
         sort(&mut hosts);
         let earlier = &known.inventory.records.0;
         let mut records = Vec::with_capacity(earlier.len() + hosts.len());
-        records.extend(earlier.iter().map(|(&key, own)| (key, own.clone())));
+        records.extend(earlier.iter().map(|(&key, record)| (key, record.clone())));
         records.extend(departures::records_of(
             known,
             &due.census,
@@ -148,7 +151,7 @@ impl SavedHosts {
             let full = departures::records_of(
                 known,
                 &due.census,
-                departed.announced.iter().map(|own| own.0),
+                departed.announced.iter().map(|entry| entry.0),
                 None,
                 now,
             );
@@ -198,15 +201,14 @@ impl SavedHosts {
 
     /// Returns whether a host is saved as one that is not known to have answered.
     pub fn lacks_answer(&self, key: u64) -> bool {
-        self.departed
-            .records
-            .iter()
-            .any(|(own, record)| *own == key && record.history.past != Past::Answered)
+        self.departed.records.iter().any(|(departed_key, record)| {
+            *departed_key == key && record.history.past != Past::Answered
+        })
     }
 
     pub fn unanswered(&self) -> Vec<u64> {
         let all = self.departed.records.iter();
-        let stale = all.filter(|(_, own)| own.history.past == Past::NeverAnswered);
+        let stale = all.filter(|(_, record)| record.history.past == Past::NeverAnswered);
         stale.map(|&(key, _)| key).collect()
     }
 }

@@ -62,20 +62,20 @@ impl ServiceClocks {
         let symptom = match condition {
             HostCondition::Maintenance => return Some(Vec::new()),
             HostCondition::Unknown | HostCondition::Silent => return None,
-            HostCondition::Symptom(own) if own.kind.is_silence() => return None,
-            HostCondition::Symptom(own) if own.kind.is_of_services() => own,
+            HostCondition::Symptom(symptom) if symptom.kind.is_silence() => return None,
+            HostCondition::Symptom(symptom) if symptom.kind.is_of_services() => symptom,
             // A death counts only once the condition shows it.
             _ => {
                 return Some(
                     view.service_faults(host)
                         .into_iter()
-                        .filter(|own| own.state != ServiceState::Dead)
+                        .filter(|fault| fault.state != ServiceState::Dead)
                         .collect(),
                 );
             }
         };
         let mut faults = view.service_faults(host);
-        if faults.iter().all(|own| own.state != ServiceState::Dead) {
+        if faults.iter().all(|fault| fault.state != ServiceState::Dead) {
             let name = symptom
                 .service
                 .clone()
@@ -96,7 +96,7 @@ impl ServiceClocks {
         resolve_after: Duration,
     ) -> bool {
         self.0
-            .retain(|own| own.downtime.counts_at(clock, resolve_after));
+            .retain(|service| service.downtime.counts_at(clock, resolve_after));
         for fault in faults.into_iter().flatten() {
             if self.get(&fault.name).is_none() {
                 self.0.push(ServiceClock {
@@ -106,54 +106,56 @@ impl ServiceClocks {
             }
         }
         let mut is_changed = false;
-        for own in &mut self.0 {
+        for service in &mut self.0 {
             // While the whole host restarts, its own clock runs instead.
-            if faults.is_none() && !matches!(own.state, Some(ServiceState::Restarting(_))) {
+            if faults.is_none() && !matches!(service.state, Some(ServiceState::Restarting(_))) {
                 continue;
             }
             let mut state = faults
                 .into_iter()
                 .flatten()
-                .find(|fault| *fault.name == own.name)
+                .find(|fault| *fault.name == service.name)
                 .map(|fault| fault.state);
             match state {
-                Some(_) => own.downtime.begin(clock, clock, resolve_after),
-                None => own.downtime.end(clock),
+                Some(_) => service.downtime.begin(clock, clock, resolve_after),
+                None => service.downtime.end(clock),
             }
             if let Some(ServiceState::Restarting(allowance)) = state {
-                own.has_restarted = true;
-                if own.downtime.is_repeated() && own.downtime.reaches(allowance) <= Some(clock) {
+                service.has_restarted = true;
+                if service.downtime.is_repeated()
+                    && service.downtime.reaches(allowance) <= Some(clock)
+                {
                     state = Some(ServiceState::Dead);
                 }
             }
-            is_changed |= std::mem::replace(&mut own.state, state) != state;
+            is_changed |= std::mem::replace(&mut service.state, state) != state;
         }
         is_changed
     }
 
     fn get(&self, name: &str) -> Option<&ServiceClock> {
-        self.0.iter().find(|own| own.name == name)
+        self.0.iter().find(|service| service.name == name)
     }
 
     fn dead(&self) -> impl Iterator<Item = &str> {
         self.0
             .iter()
-            .filter(|own| own.is_dead())
-            .map(|own| &*own.name)
+            .filter(|service| service.is_dead())
+            .map(|service| &*service.name)
     }
 
     /// Returns the dead services that no page has named.
     pub fn owed(&self) -> impl Iterator<Item = &str> {
         self.0
             .iter()
-            .filter(|own| own.is_owed())
-            .map(|own| &*own.name)
+            .filter(|service| service.is_owed())
+            .map(|service| &*service.name)
     }
 
     pub fn are_over(&self, clock: Clock, resolve_after: Duration) -> bool {
         self.0
             .iter()
-            .all(|own| !own.downtime.counts_at(clock, resolve_after))
+            .all(|service| !service.downtime.counts_at(clock, resolve_after))
     }
 
     /// Returns the kind and the service of the symptom that the dead services give their host.
@@ -171,10 +173,10 @@ impl ServiceClocks {
         let differs = self
             .0
             .iter()
-            .any(|own| own.is_dead() && (own.is_announced || own.has_restarted));
-        let owed = self.0.iter().filter(|own| differs && own.is_owed());
-        owed.map(|own| own.downtime)
-            .min_by_key(|own| own.reaches(Duration::from_hours(24)))
+            .any(|service| service.is_dead() && (service.is_announced || service.has_restarted));
+        let owed = self.0.iter().filter(|service| differs && service.is_owed());
+        owed.map(|service| service.downtime)
+            .min_by_key(|downtime| downtime.reaches(Duration::from_hours(24)))
     }
 
     /// Updates which services an incident of zombies covers. One that has been well for
@@ -182,28 +184,28 @@ impl ServiceClocks {
     pub fn update_named(&self, named: &mut Vec<String>, clock: Clock) {
         let probe = self
             .get(ServiceFault::PROBE)
-            .and_then(|own| own.downtime.since());
+            .and_then(|service| service.downtime.since());
         // An older release, or another monitor, does not say what its page has named.
         if named.is_empty() || probe.is_some_and(|since| clock < since + PROBE_AFTERMATH) {
             named.extend(self.dead().map(str::to_owned));
             named.sort_unstable();
             named.dedup();
         } else {
-            let is_new = |own: &ServiceClock| {
-                !own.downtime.is_repeated() && own.downtime.since() == Some(clock)
+            let is_new = |service: &ServiceClock| {
+                !service.downtime.is_repeated() && service.downtime.since() == Some(clock)
             };
             if named.iter().any(|name| {
                 self.get(name)
-                    .is_some_and(|own| own.is_dead() && !is_new(own))
+                    .is_some_and(|service| service.is_dead() && !is_new(service))
             }) {
-                named.retain(|name| self.get(name).is_some_and(|own| !is_new(own)));
+                named.retain(|name| self.get(name).is_some_and(|service| !is_new(service)));
             }
         }
     }
 
     pub fn forget_pages(&mut self) {
-        for own in &mut self.0 {
-            own.is_announced = false;
+        for service in &mut self.0 {
+            service.is_announced = false;
         }
     }
 
@@ -212,15 +214,17 @@ impl ServiceClocks {
         let Some(member) = open.member(host) else {
             return;
         };
-        for own in &mut self.0 {
-            own.is_announced |= match (&open.headline().service, open.services.get(&member.key)) {
-                (Some(service), _) => *service == own.name,
-                (_, Some(named)) if member.well_since.is_none() => {
-                    own.name == ServiceFault::PROBE || named.contains(&own.name)
-                }
-                // The host is on its way up from something worse.
-                _ => true,
-            };
+        for service_clock in &mut self.0 {
+            service_clock.is_announced |=
+                match (&open.headline().service, open.services.get(&member.key)) {
+                    (Some(service), _) => *service == service_clock.name,
+                    (_, Some(named)) if member.well_since.is_none() => {
+                        service_clock.name == ServiceFault::PROBE
+                            || named.contains(&service_clock.name)
+                    }
+                    // The host is on its way up from something worse.
+                    _ => true,
+                };
         }
     }
 
@@ -228,9 +232,10 @@ impl ServiceClocks {
     /// failing probe leaves that to the host's symptom.
     pub fn status(&self, named: &[String]) -> Option<Status> {
         let has = |state| {
-            named
-                .iter()
-                .any(|name| self.get(name).is_some_and(|own| own.state == Some(state)))
+            named.iter().any(|name| {
+                self.get(name)
+                    .is_some_and(|service| service.state == Some(state))
+            })
         };
         let mut all = named.iter().map(String::as_str).chain(self.dead());
         if has(ServiceState::Dead) {

@@ -39,7 +39,7 @@ impl<'a> Sites<'a> {
     /// Returns the site among the domains of a host.
     pub fn among(&self, domains: &[Domain]) -> Site {
         domains.iter().copied().find(|&domain| {
-            matches!(&self.domains.all[domain].scope, IncidentScope::Labels(own) if own[0].0 == self.label)
+            matches!(&self.domains.all[domain].scope, IncidentScope::Labels(labels) if labels[0].0 == self.label)
         })
     }
 

@@ -34,7 +34,7 @@ impl Topic {
     /// Returns the symptom that a host has, or is about to have.
     pub fn of_condition(condition: &HostCondition) -> Option<Self> {
         let (kind, service) = match condition {
-            HostCondition::Symptom(own) => (own.kind, own.service.clone()),
+            HostCondition::Symptom(symptom) => (symptom.kind, symptom.service.clone()),
             HostCondition::Silent => (IncidentKind::Down, None),
             HostCondition::Suspect(kind) => (*kind, None),
             _ => return None,

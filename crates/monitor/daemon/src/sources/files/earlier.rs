@@ -27,7 +27,10 @@ pub(super) struct EarlierLists(HashMap<Key, Vec<usize>>);
 
 impl EarlierLists {
     pub fn new(before: &Listed, wanted: &[Arc<TargetSource>]) -> Self {
-        let wanted: HashSet<_> = wanted.iter().map(|own| Key::Source(own.id())).collect();
+        let wanted: HashSet<_> = wanted
+            .iter()
+            .map(|source| Key::Source(source.id()))
+            .collect();
         let mut lists = HashMap::<_, Vec<_>>::new();
         for (index, (source, _)) in before.lists.iter().enumerate() {
             let [id, similar @ ..] = keys(source);

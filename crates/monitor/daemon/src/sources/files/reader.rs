@@ -218,10 +218,13 @@ impl Reader {
         };
         self.listings.send_if_modified(|all| {
             // It is not there any more if a reload removed the source.
-            let Some(own) = all.get_mut(&self.id).filter(|own| **own != listings) else {
+            let Some(current) = all
+                .get_mut(&self.id)
+                .filter(|current| **current != listings)
+            else {
                 return false;
             };
-            *own = listings;
+            *current = listings;
             true
         });
     }

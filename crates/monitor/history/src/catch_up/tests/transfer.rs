@@ -98,14 +98,14 @@ fn outage() -> Vec<u8> {
 #[test]
 fn outage_of_a_large_fleet_is_copied_with_one_part_before_each_ballot() {
     let monitors = [monitor(0, 0, &outage()), monitor(1, 150, &[])];
-    let topics = [0, 1].map(|own| monitors[own].live.extensions.board::<HistoryTopic>());
-    let mut threads = [0, 1].map(|own| {
-        let peers = topics[own].peers().unwrap();
-        let ledger = Monitor::ledger(&monitors[own].storage, 0..0);
+    let topics = [0, 1].map(|number| monitors[number].live.extensions.board::<HistoryTopic>());
+    let mut threads = [0, 1].map(|number| {
+        let peers = topics[number].peers().unwrap();
+        let ledger = Monitor::ledger(&monitors[number].storage, 0..0);
         let inbox = peers.take_inbox().unwrap();
-        (CatchUp::new(&monitors[own].live, peers, ledger), inbox)
+        (CatchUp::new(&monitors[number].live, peers, ledger), inbox)
     });
-    let mut streams = [0, 1].map(|own| topics[own].announcer(1 - own));
+    let mut streams = [0, 1].map(|number| topics[number].announcer(1 - number));
     let mut full_parts = 0;
     // Until the peer has nothing better.
     for round in 0.. {

@@ -193,7 +193,11 @@ impl Monitor {
     /// Returns the only incident that has ever opened.
     #[track_caller]
     fn incident(&self) -> Arc<Incident> {
-        let opened: Vec<_> = self.opened.iter().map(|own| &own.summary).collect();
+        let opened: Vec<_> = self
+            .opened
+            .iter()
+            .map(|incident| &incident.summary)
+            .collect();
         assert_eq!(opened.len(), 1, "seed {}: {opened:?}", self.seed);
         self.tracker.open().remove(0)
     }

@@ -27,10 +27,10 @@ impl LiveView<'_> {
     }
 
     pub(super) fn lacks_verdict(&self, host: TargetIndex, service: &str) -> bool {
-        self.services(host).any(|(verdict, own)| {
-            *own.name == *service
+        self.services(host).any(|(verdict, candidate)| {
+            *candidate.name == *service
                 && matches!(verdict.state(), State::Unknown | State::Pending)
-                && !self.is_up_at_another_address(own)
+                && !self.is_up_at_another_address(candidate)
         })
     }
 
@@ -38,10 +38,10 @@ impl LiveView<'_> {
     pub(super) fn is_second_address(&self, host: TargetIndex) -> bool {
         self.overview
             .reading(host)
-            .is_some_and(|own| !own.class.pinged)
+            .is_some_and(|reading| !reading.class.pinged)
             && self
                 .services(host)
-                .all(|(_, own)| self.is_up_at_another_address(own))
+                .all(|(_, service)| self.is_up_at_another_address(service))
     }
 
     /// Returns whether a namesake has this service up, under the boot of this host's own pongs.
@@ -56,14 +56,16 @@ impl LiveView<'_> {
         };
         let service_on = |target: TargetIndex| {
             let mut services = fleet.services_of(target);
-            services.find_map(|(number, own)| (own.identity == service.identity).then_some(number))
+            services.find_map(|(number, candidate)| {
+                (candidate.identity == service.identity).then_some(number)
+            })
         };
         let boot = rows[host.index].boot();
         let knows_boot = host.class.pinged && host.answers() && boot != 0;
-        let may_be_alias = service_on(host.index).is_some_and(|own| {
-            sessions.state(own) == State::Unknown
-                && sessions.memory(own).is_none()
-                && (knows_boot || sessions.died_with_namesake(own))
+        let may_be_alias = service_on(host.index).is_some_and(|number| {
+            sessions.state(number) == State::Unknown
+                && sessions.memory(number).is_none()
+                && (knows_boot || sessions.died_with_namesake(number))
         });
         if !may_be_alias {
             return false;
@@ -96,10 +98,11 @@ impl LiveView<'_> {
         }
         let services = self.overview.services_other_than_up();
         services
-            .filter(|&(number, own)| {
-                self.overview.service_verdict(number).state() == State::Dead && self.is_excused(own)
+            .filter(|&(number, service)| {
+                self.overview.service_verdict(number).state() == State::Dead
+                    && self.is_excused(service)
             })
-            .map(|(_, own)| own.target)
+            .map(|(_, service)| service.target)
             .collect()
     }
 
@@ -107,7 +110,7 @@ impl LiveView<'_> {
     pub(super) fn of_services(&self, host: TargetIndex) -> Option<HostCondition> {
         let dead: Vec<_> = self
             .dead_services(host)
-            .filter(|(_, own)| !self.is_excused(own))
+            .filter(|(_, service)| !self.is_excused(service))
             .collect();
         let &(verdict, service) = dead.iter().max_by_key(|(verdict, _)| verdict.since())?;
         let is_overdue = self
@@ -134,14 +137,14 @@ impl LiveView<'_> {
         let is_refused = || {
             self.overview
                 .reading(host)
-                .is_some_and(|own| own.missed() >= own.class.policy.dead_after)
+                .is_some_and(|reading| reading.missed() >= reading.class.policy.dead_after)
         };
         verdict.state() == State::Zombie
             && (verdict.bare_cause() == Cause::PortClosed
                 || self.dead_services(host).next().is_none()
                 || self
                     .dead_services(host)
-                    .all(|(_, own)| self.is_excused(own))
+                    .all(|(_, service)| self.is_excused(service))
                     && is_refused())
     }
 
@@ -178,15 +181,15 @@ impl LiveView<'_> {
         let class = fleet.class_of(fleet.target(host).filter(|_| state == State::Critical)?);
         let covering = self
             .services(host)
-            .filter(|(_, own)| !class.pinged || *own.name == *AGENT);
+            .filter(|(_, service)| !class.pinged || *service.name == *AGENT);
         let announced = covering
-            .filter_map(|(verdict, own)| self.announced(verdict, own))
+            .filter_map(|(verdict, service)| self.announced(verdict, service))
             .max()?;
         let sessions = class
             .services
             .iter()
             .filter(|_| !class.pinged)
-            .map(|own| Duration::from_nanos(own.policy.limits(0).timeout));
+            .map(|service| Duration::from_nanos(service.policy.limits(0).timeout));
         sessions
             .chain([
                 announced,
@@ -204,7 +207,7 @@ impl LiveView<'_> {
             .is_some_and(|target| !fleet.class_of(target).pinged)
             && self
                 .services(host)
-                .any(|(_, own)| fleet.beat_sources(own).namesake.is_some())
+                .any(|(_, service)| fleet.beat_sources(service).namesake.is_some())
             && !self.unwatched.is_unfit()
             && self
                 .live
@@ -217,7 +220,7 @@ impl LiveView<'_> {
     pub(super) fn hidden_service(&self, host: TargetIndex) -> Option<Verdict> {
         let mut verdicts = self.services(host).map(|(verdict, _)| verdict);
         verdicts
-            .find(|own| own.state() == State::Unknown)
+            .find(|verdict| verdict.state() == State::Unknown)
             .filter(|_| self.unwatched.is_unfit())
     }
 }

@@ -122,7 +122,7 @@ fn of_incident(
                 .filter(|&&key| fleet.find_key(key).is_none()),
         );
         let groups = fleet.groups.iter().zip(overview.targets_by_state());
-        for (group, counts) in groups.filter(|(own, _)| incident.groups.contains(&*own.name)) {
+        for (group, counts) in groups.filter(|(group, _)| incident.groups.contains(&*group.name)) {
             let works = counts[State::Up as usize] + counts[State::Overloaded as usize] > 0;
             if works && until_up && incident.keys.contains(&Group::key(&group.name)) {
                 return Err(RequestError::GroupStillWorks(group.name.to_string()));

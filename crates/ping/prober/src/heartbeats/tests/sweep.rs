@@ -27,14 +27,14 @@ impl SweptWorld {
             names: [1, 2, 3],
             beats: true,
         };
-        let mut own = Self {
+        let mut swept = Self {
             world: ReloadWorld::new(),
             tenths: 0,
         };
-        own.world.reload(&stage, own.now());
-        own.ping(Outcome::Good);
-        own.beat();
-        own
+        swept.world.reload(&stage, swept.now());
+        swept.ping(Outcome::Good);
+        swept.beat();
+        swept
     }
 
     fn now(&self) -> Moment {
@@ -74,13 +74,16 @@ impl SweptWorld {
 #[test]
 fn service_without_a_timer_dies_on_time_in_any_phase_of_the_sweep() {
     for phase in 0..10 {
-        let mut own = SweptWorld::new();
+        let mut swept = SweptWorld::new();
         for _ in 0..3 {
-            assert_eq!((own.wait(50 + phase), own.has_timer()), (State::Up, false));
-            own.beat();
+            assert_eq!(
+                (swept.wait(50 + phase), swept.has_timer()),
+                (State::Up, false)
+            );
+            swept.beat();
         }
         assert_eq!(
-            [99, 1, 49, 1].map(|tenths| own.wait(tenths)),
+            [99, 1, 49, 1].map(|tenths| swept.wait(tenths)),
             [State::Up, State::Critical, State::Critical, State::Dead]
         );
     }
@@ -88,14 +91,14 @@ fn service_without_a_timer_dies_on_time_in_any_phase_of_the_sweep() {
 
 #[test]
 fn lost_beat_is_counted_two_seconds_after_the_next_one() {
-    let mut own = SweptWorld::new();
-    own.wait(53);
-    own.world.seq += 1;
-    own.beat();
+    let mut swept = SweptWorld::new();
+    swept.wait(53);
+    swept.world.seq += 1;
+    swept.beat();
     for (tenths, lost, has_timer) in [(19, 0, true), (1, 1, false)] {
-        own.wait(tenths);
+        swept.wait(tenths);
         assert_eq!(
-            (own.sessions().lost(FIRST), own.has_timer()),
+            (swept.sessions().lost(FIRST), swept.has_timer()),
             (lost, has_timer)
         );
     }
@@ -103,42 +106,42 @@ fn lost_beat_is_counted_two_seconds_after_the_next_one() {
 
 #[test]
 fn beat_revives_a_host_that_ignores_pings() {
-    let mut own = SweptWorld::new();
-    own.wait(10);
-    let now = own.now();
-    (own.world.prober.heartbeats).note_first_miss(TargetIndex(0), now);
+    let mut swept = SweptWorld::new();
+    swept.wait(10);
+    let now = swept.now();
+    (swept.world.prober.heartbeats).note_first_miss(TargetIndex(0), now);
     for _ in 0..3 {
-        own.ping(Outcome::Missed);
+        swept.ping(Outcome::Missed);
     }
-    own.wait(40);
-    assert_eq!(own.world.opinions().last(), Some(&State::Dead));
-    own.beat();
-    own.wait(10);
-    assert_eq!(own.world.opinions(), [State::Critical]);
+    swept.wait(40);
+    assert_eq!(swept.world.opinions().last(), Some(&State::Dead));
+    swept.beat();
+    swept.wait(10);
+    assert_eq!(swept.world.opinions(), [State::Critical]);
 }
 
 #[test]
 fn mass_failure_slows_the_polls_but_neither_recovery_nor_death() {
-    let mut own = SweptWorld::new();
-    own.world.prober.heartbeats.sweep.silent = 250_000;
-    assert_eq!(own.world.prober.heartbeats.recheck(), 5 * SECOND);
-    assert_eq!(own.wait(101), State::Critical);
-    own.beat();
+    let mut swept = SweptWorld::new();
+    swept.world.prober.heartbeats.sweep.silent = 250_000;
+    assert_eq!(swept.world.prober.heartbeats.recheck(), 5 * SECOND);
+    assert_eq!(swept.wait(101), State::Critical);
+    swept.beat();
     assert_eq!(
-        [10, 139, 1].map(|tenths| own.wait(tenths)),
+        [10, 139, 1].map(|tenths| swept.wait(tenths)),
         [State::Up, State::Critical, State::Dead]
     );
 }
 
 #[test]
 fn swept_beat_does_not_overwrite_newer_health_when_it_is_judged() {
-    let mut own = SweptWorld::with("pings: off");
-    own.wait(50);
-    own.beat();
-    own.wait(10);
+    let mut swept = SweptWorld::with("pings: off");
+    swept.wait(50);
+    swept.beat();
+    swept.wait(10);
     // Another service has reported a reboot.
-    let observed = own.world.prober.context.observed.clone();
+    let observed = swept.world.prober.context.observed.clone();
     let host = &observed.table.rows()[0];
     host.set_health(0, 8);
-    assert_eq!((own.wait(100), host.boot()), (State::Critical, 8));
+    assert_eq!((swept.wait(100), host.boot()), (State::Critical, 8));
 }

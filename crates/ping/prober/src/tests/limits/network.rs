@@ -142,8 +142,9 @@ impl Network {
         }
         let loss_percent = self.loss_percent + (self.port_loss_percent)(host, port);
         let draw = self.bursts.map_or(mix(now) ^ u64::from(host), |bursts| {
-            let own = mix(bursts.seed << 32 | u64::from(if bursts.are_shared { 0 } else { host }));
-            own ^ mix((now / 1_000_000 + own % bursts.millis) / bursts.millis)
+            let burst_seed =
+                mix(bursts.seed << 32 | u64::from(if bursts.are_shared { 0 } else { host }));
+            burst_seed ^ mix((now / 1_000_000 + burst_seed % bursts.millis) / bursts.millis)
         });
         is_alive && mix(draw) % 100 >= loss_percent
     }

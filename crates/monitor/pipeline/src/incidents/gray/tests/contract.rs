@@ -91,7 +91,7 @@ fn play(day: &Day) -> Result<Vec<Arc<Incident>>, String> {
             monitor.tracker.open(),
         );
         let mut result =
-            (monitor.opened[known..].iter()).try_for_each(|own| checker.check_new(own));
+            (monitor.opened[known..].iter()).try_for_each(|incident| checker.check_new(incident));
         if now % 7 == 0 {
             result = result.and_then(|()| checker.check_open(&open, &mut covered));
         }
@@ -101,12 +101,12 @@ fn play(day: &Day) -> Result<Vec<Arc<Incident>>, String> {
 }
 
 fn list(incidents: &[Arc<Incident>]) -> String {
-    let line = |own: &Arc<Incident>| {
-        let opened = own.headline.opened / 1_000 - LEARNING;
+    let line = |incident: &Arc<Incident>| {
+        let opened = incident.headline.opened / 1_000 - LEARNING;
         format!(
             "  {opened} s, {}: {}",
-            own.headline.severity.name(),
-            own.summary
+            incident.headline.severity.name(),
+            incident.summary
         )
     };
     incidents.iter().map(line).collect::<Vec<_>>().join("\n")
@@ -135,7 +135,7 @@ fn check(seeds: u64, day: impl Fn(u64) -> Day, expected: impl Fn(&[Arc<Incident>
 fn scopes(incidents: &[Arc<Incident>]) -> Vec<String> {
     let mut scopes: Vec<_> = incidents
         .iter()
-        .map(|own| own.headline.scope_text())
+        .map(|incident| incident.headline.scope_text())
         .collect();
     scopes.sort();
     scopes
@@ -185,7 +185,7 @@ fn four_lossy_sites_of_fifteen_page_without_a_warning() {
         opened.len() <= 4
             && opened
                 .iter()
-                .all(|own| own.headline.severity == Severity::Critical)
+                .all(|incident| incident.headline.severity == Severity::Critical)
     });
 }
 
@@ -221,10 +221,14 @@ fn sites_that_turn_lossy_later_page_again() {
                 .with(lossy..2 * lossy, 300..500, Link::Lossy(30))
         };
         check(2, day, |opened| {
-            let later = opened.iter().map(|own| &own.headline).filter(|own| {
-                own.severity == Severity::Critical && own.opened / 1_000 > LEARNING + 300
-            });
-            2 * later.map(|own| own.count).sum::<u32>() > 12 * lossy
+            let later = opened
+                .iter()
+                .map(|incident| &incident.headline)
+                .filter(|headline| {
+                    headline.severity == Severity::Critical
+                        && headline.opened / 1_000 > LEARNING + 300
+                });
+            2 * later.map(|headline| headline.count).sum::<u32>() > 12 * lossy
         });
     }
 }
@@ -244,10 +248,10 @@ fn loss_that_grows_in_the_rest_of_a_recovered_incident_pages() {
             .with(sites.clone(), 200..550, Link::Lossy(6))
             .with(sites, 550..900, Link::Lossy(30))
     };
-    let is_true = |own: &Arc<Incident>| {
-        own.headline.severity == Severity::Critical
+    let is_true = |incident: &Arc<Incident>| {
+        incident.headline.severity == Severity::Critical
             && matches!(
-                own.measurement,
+                incident.measurement,
                 Some(Measurement::Loss {
                     permille: 200..,
                     ..

@@ -41,7 +41,10 @@ impl Checker<'_> {
 
     fn has_lasted(&self, site: u32, seconds: u64) -> bool {
         let link = self.day.link(site, self.now);
-        self.past(site, seconds).filter(|&own| own == link).count() as u64 > seconds
+        self.past(site, seconds)
+            .filter(|&past| past == link)
+            .count() as u64
+            > seconds
     }
 
     fn has_suffered(&self, site: u32, kind: IncidentKind) -> bool {
@@ -84,12 +87,13 @@ impl Checker<'_> {
         open: &[Arc<Incident>],
         covered: &mut BTreeMap<u32, u64>,
     ) -> Result<()> {
-        let sites: Vec<_> = open.iter().map(|own| self.sites(own)).collect();
+        let sites: Vec<_> = open.iter().map(|incident| self.sites(incident)).collect();
         for site in 0..self.day.sites {
             let link = self.day.link(site, self.now);
             let counted = |severity| -> u32 {
-                let fitting = open.iter().zip(&sites).filter(|(own, _)| {
-                    Some(own.headline.kind) == link.kind() && own.headline.severity >= severity
+                let fitting = open.iter().zip(&sites).filter(|(incident, _)| {
+                    Some(incident.headline.kind) == link.kind()
+                        && incident.headline.severity >= severity
                 });
                 fitting.filter_map(|(_, sites)| sites.get(&site)).sum()
             };

@@ -115,12 +115,12 @@ impl Day {
 
     pub fn link(&self, site: u32, time: u64) -> Link {
         let mut faults = self.faults.iter();
-        let fault = faults.rfind(|own| own.0.contains(&site) && own.1.contains(&time));
-        fault.map_or(Link::Clean, |own| own.2)
+        let fault = faults.rfind(|fault| fault.0.contains(&site) && fault.1.contains(&time));
+        fault.map_or(Link::Clean, |fault| fault.2)
     }
 
     pub fn is_in_window(&self, site: u32, time: u64) -> bool {
-        (self.windows.iter()).any(|own| own.0 == site && own.1.contains(&time))
+        (self.windows.iter()).any(|window| window.0 == site && window.1.contains(&time))
     }
 
     pub fn usual_millis(site: u32) -> u64 {
