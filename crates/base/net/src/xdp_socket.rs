@@ -218,14 +218,20 @@ impl<T> Ring<T> {
     }
 
     fn producer(&self) -> &AtomicU32 {
-        self.index(self.offsets.producer)
+        // SAFETY: the kernel has reported this offset for the ring.
+        unsafe { self.index(self.offsets.producer) }
     }
 
     fn consumer(&self) -> &AtomicU32 {
-        self.index(self.offsets.consumer)
+        // SAFETY: the kernel has reported this offset for the ring.
+        unsafe { self.index(self.offsets.consumer) }
     }
 
-    fn index(&self, offset: u64) -> &AtomicU32 {
+    /// Returns the index at an offset into the mapping.
+    ///
+    /// # Safety
+    /// The offset must be that of the ring's producer or consumer.
+    unsafe fn index(&self, offset: u64) -> &AtomicU32 {
         let at = self.memory.as_mut_ptr().wrapping_add(offset as usize);
         // SAFETY: the kernel puts both indexes, aligned, before the entries, and accesses them atomically.
         unsafe { AtomicU32::from_ptr(at.cast()) }

@@ -27,6 +27,11 @@ pub(super) struct ProgramLink {
 }
 
 impl ProgramLink {
+    fn new(link: OwnedFd) -> Self {
+        let attached = info(&link);
+        Self { link, attached }
+    }
+
     /// Returns whether the program is still attached: any privileged process can detach or replace it. If the kernel does not
     /// answer, for example in a sandbox, it counts as attached.
     pub(super) fn is_intact(&self) -> bool {
@@ -36,7 +41,8 @@ impl ProgramLink {
     /// Detaches the program.
     pub(super) fn detach(&self) {
         // It fails if the interface was removed, and the program with it.
-        let _ = bpf(BPF_LINK_DETACH, &mut self.link.as_raw_fd());
+        // SAFETY: the command's only attribute is the descriptor.
+        let _ = unsafe { bpf(BPF_LINK_DETACH, &mut self.link.as_raw_fd()) };
     }
 }
 
@@ -229,16 +235,16 @@ fn create(
     attach_type: u32,
     flags: u32,
 ) -> io::Result<ProgramLink> {
-    bpf(
-        BPF_LINK_CREATE,
-        &mut LinkCreate {
-            program: program.as_raw_fd(),
-            interface: interface.0,
-            attach_type,
-            flags,
-        },
-    )
-    .map(own)
+    let mut attributes = LinkCreate {
+        program: program.as_raw_fd(),
+        interface: interface.0,
+        attach_type,
+        flags,
+    };
+    // SAFETY: the attributes contain no address.
+    let link = unsafe { bpf(BPF_LINK_CREATE, &mut attributes) }?;
+    // SAFETY: the kernel has just created this descriptor, and nothing else owns it.
+    Ok(ProgramLink::new(unsafe { OwnedFd::from_raw_fd(link) }))
 }
 
 /// `raw_tracepoint` of `union bpf_attr`.
@@ -251,22 +257,15 @@ struct RawTracepoint {
 
 /// Attaches a program to a tracepoint of the kernel.
 pub(super) fn tracepoint(program: BorrowedFd<'_>, name: &CStr) -> io::Result<ProgramLink> {
-    bpf(
-        BPF_RAW_TRACEPOINT_OPEN,
-        &mut RawTracepoint {
-            name: name.as_ptr() as u64,
-            program: program.as_raw_fd(),
-            reserved: 0,
-        },
-    )
-    .map(own)
-}
-
-fn own(link: RawFd) -> ProgramLink {
+    let mut attributes = RawTracepoint {
+        name: name.as_ptr() as u64,
+        program: program.as_raw_fd(),
+        reserved: 0,
+    };
+    // SAFETY: `name` ends with a NUL and outlives the call, which only reads it.
+    let link = unsafe { bpf(BPF_RAW_TRACEPOINT_OPEN, &mut attributes) }?;
     // SAFETY: the kernel has just created this descriptor, and nothing else owns it.
-    let link = unsafe { OwnedFd::from_raw_fd(link) };
-    let attached = info(&link);
-    ProgramLink { link, attached }
+    Ok(ProgramLink::new(unsafe { OwnedFd::from_raw_fd(link) }))
 }
 
 /// `struct bpf_link_info` for the link of an interface.
@@ -297,6 +296,8 @@ fn info(link: &OwnedFd) -> Option<LinkInfo> {
         size: size_of::<LinkInfo>() as u32,
         info: (&raw mut info) as u64,
     };
-    bpf(BPF_OBJ_GET_INFO_BY_FD, &mut get).ok()?;
+    // SAFETY: the kernel writes at most `size` bytes to `info`, which consists of integers. For the
+    // link of a tracepoint, `info` holds the address of a buffer for its name, which is null here.
+    unsafe { bpf(BPF_OBJ_GET_INFO_BY_FD, &mut get) }.ok()?;
     Some(info)
 }

@@ -11,9 +11,12 @@ use probe_common::batch::LIVE_MARK;
 pub(super) const BPF_F_MMAPABLE: u32 = 1 << 10;
 pub(super) const BPF_F_INNER_MAP: u32 = 1 << 12;
 
-/// Executes a command with its part of `union bpf_attr`; the kernel treats missing fields as zero. A pointer among the attributes
-/// must be valid during the call, for the length that the attributes say.
-pub(super) fn bpf<A>(command: libc::c_int, attributes: &mut A) -> io::Result<libc::c_int> {
+/// Executes a command with its part of `union bpf_attr`; the kernel treats missing fields as zero.
+///
+/// # Safety
+/// `A` must have the layout that the command expects. Each address among the attributes must be
+/// valid during the call for all bytes that the command reads or writes there.
+pub(super) unsafe fn bpf<A>(command: libc::c_int, attributes: &mut A) -> io::Result<libc::c_int> {
     let attributes: *mut A = attributes;
     // SAFETY: the pointer and the size belong to a value that outlives the call; the caller is responsible for pointers in it.
     match unsafe { libc::syscall(libc::SYS_bpf, command, attributes, size_of::<A>()) } {
@@ -43,7 +46,9 @@ pub(super) fn set_inner_map(
         key: (&raw const index) as u64,
         value: (&raw const inner) as u64,
     };
-    bpf(BPF_MAP_UPDATE_ELEM, &mut update).map(drop)
+    // SAFETY: key and value outlive the call, which only reads them. In an array of maps, each has
+    // four bytes.
+    unsafe { bpf(BPF_MAP_UPDATE_ELEM, &mut update) }.map(drop)
 }
 
 /// `BPF_PROG_TEST_RUN` and its flag, of linux/bpf.h.
@@ -108,5 +113,7 @@ pub(super) fn run_live(
         batch_size: batch,
         ..TestRun::default()
     };
-    bpf(BPF_PROG_TEST_RUN, &mut run).map(|_| ())
+    // SAFETY: `frame` and `context` have the given sizes, and the kernel only reads them. There are
+    // no output buffers.
+    unsafe { bpf(BPF_PROG_TEST_RUN, &mut run) }.map(|_| ())
 }

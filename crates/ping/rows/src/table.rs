@@ -58,17 +58,14 @@ impl Table {
     /// If the array cannot be mapped. The page then stays in ordinary memory.
     pub fn share_page(&self, page: u32, map: BorrowedFd<'_>) -> io::Result<()> {
         let page = page as usize * PAGE..(page as usize + 1) * PAGE;
-        remap(
-            &self.rows[page.clone()],
-            map,
-            offset_of!(TablePage, base.rows),
-        )?;
-        remap(
-            &self.clocks[page.clone()],
-            map,
-            offset_of!(TablePage, base.clocks),
-        )?;
-        remap(&self.hosts[page], map, offset_of!(TablePage, hosts))
+        let (rows, clocks) = (&self.rows[page.clone()], &self.clocks[page.clone()]);
+        // SAFETY: a page of the table fills whole memory pages of the table's own mapping, and a
+        // row consists of atomic integers.
+        unsafe { remap(rows, map, offset_of!(TablePage, base.rows)) }?;
+        // SAFETY: likewise for the clocks.
+        unsafe { remap(clocks, map, offset_of!(TablePage, base.clocks)) }?;
+        // SAFETY: likewise for the checks.
+        unsafe { remap(&self.hosts[page], map, offset_of!(TablePage, hosts)) }
     }
 
     /// Returns the rows: first those of targets, then those of services.
@@ -91,12 +88,15 @@ impl Table {
 }
 
 /// Replaces the memory of a page of entries by a part of a BPF array.
-fn remap<T>(entries: &[T], map: BorrowedFd<'_>, offset: usize) -> io::Result<()> {
+///
+/// # Safety
+/// The entries must fill whole memory pages of a mapping that the caller owns. `T` must consist of
+/// atomics, for which any bytes are valid at any time.
+unsafe fn remap<T>(entries: &[T], map: BorrowedFd<'_>, offset: usize) -> io::Result<()> {
     let (start, bytes) = (entries.as_ptr().cast_mut().cast(), size_of_val(entries));
     let access = ProtFlags::READ | ProtFlags::WRITE;
     let flags = MapFlags::SHARED | MapFlags::FIXED;
-    // SAFETY: the range lies within the table's own mapping. Its entries consist of atomics, for which any bytes are valid at any
-    // time, and the kernel replaces the range in one step.
+    // SAFETY: the caller owns the range and accepts any bytes. The kernel replaces it in one step.
     let shared = unsafe { mmap(start, bytes, access, flags, map, offset as u64) };
     if shared.is_err() {
         // SAFETY: as above. A failed call may have left the range unmapped.

@@ -89,7 +89,8 @@ impl<const ROOM: usize> Inbox<ROOM> {
     /// Returns the datagrams of the last batch.
     pub fn datagrams(&self) -> impl Iterator<Item = ReceivedDatagram<'_>> {
         let filled = self.slots.iter().zip(&self.headers).take(self.filled);
-        filled.filter_map(|(slot, header)| self.datagram(slot, header))
+        // SAFETY: `fill` has had the kernel fill these headers, each with the buffers of its slot.
+        filled.filter_map(|(slot, header)| unsafe { self.datagram(slot, header) })
     }
 
     pub(super) fn fill(&mut self, socket: BorrowedFd<'_>) -> io::Result<usize> {
@@ -139,7 +140,11 @@ impl<const ROOM: usize> Inbox<ROOM> {
         }
     }
 
-    fn datagram<'a>(
+    /// Returns the datagram in a slot.
+    ///
+    /// # Safety
+    /// The kernel must have filled `header`, with the control buffer of `slot`.
+    unsafe fn datagram<'a>(
         &self,
         slot: &'a ReceiveSlot<ROOM>,
         header: &libc::mmsghdr,
@@ -155,7 +160,8 @@ impl<const ROOM: usize> Inbox<ROOM> {
             received: self.read_at,
             received_realtime: self.read_at.0.wrapping_add(self.offset),
         };
-        for control in controls(&header.msg_hdr) {
+        // SAFETY: the caller guarantees a filled header, and its control buffer is borrowed.
+        for control in unsafe { controls(&header.msg_hdr) } {
             if let (libc::SOL_SOCKET, libc::SCM_TIMESTAMPNS, data) = control
                 && let Some(time) = plain::<libc::timespec>(data)
             {
@@ -202,7 +208,11 @@ pub(super) fn plain<T: Plain>(data: &[u8]) -> Option<T> {
 }
 
 /// Returns the control messages of a header that the kernel has filled: level, type, data.
-pub(super) fn controls(header: &libc::msghdr) -> impl Iterator<Item = (i32, i32, &[u8])> {
+///
+/// # Safety
+/// The kernel must have filled the header, and its control buffer must stay alive and unchanged
+/// while the header is borrowed.
+pub(super) unsafe fn controls(header: &libc::msghdr) -> impl Iterator<Item = (i32, i32, &[u8])> {
     // SAFETY: the kernel wrote valid control messages, with the length in the header.
     let mut next = unsafe { libc::CMSG_FIRSTHDR(header) };
     std::iter::from_fn(move || {
@@ -247,7 +257,7 @@ pub(super) fn socket_address(name: &libc::sockaddr_storage, length: u32) -> Opti
     let mut storage = SockAddrStorage::zeroed();
     // SAFETY: both are a `sockaddr_storage`.
     unsafe { *storage.view_as::<libc::sockaddr_storage>() = *name };
-    // SAFETY: the kernel wrote an address with that length.
+    // SAFETY: the whole storage is initialised, and `as_socket` ignores the length.
     let address = unsafe { SockAddr::new(storage, length) };
     address.as_socket()
 }

@@ -81,7 +81,9 @@ pub(crate) fn next(socket: BorrowedFd<'_>) -> io::Result<Option<Rejection>> {
                 error => Err(error),
             };
         };
-        let extended = controls(&header).find_map(|(level, kind, data)| {
+        // SAFETY: the kernel has just filled the header and `control`, which nothing else changes.
+        let messages = || unsafe { controls(&header) };
+        let extended = messages().find_map(|(level, kind, data)| {
             let is_error = matches!(
                 (level, kind),
                 (libc::SOL_IP, libc::IP_RECVERR) | (libc::SOL_IPV6, libc::IPV6_RECVERR)
@@ -93,7 +95,7 @@ pub(crate) fn next(socket: BorrowedFd<'_>) -> io::Result<Option<Rejection>> {
                 offender(&data[size_of::<libc::sock_extended_err>()..]),
             ))
         });
-        let local = controls(&header).find_map(destination);
+        let local = messages().find_map(destination);
         let pinged = socket_address(&name, header.msg_namelen);
         if let (Some((extended, by)), Some(destination)) = (extended, pinged) {
             let is_icmp =

@@ -251,7 +251,8 @@ fn test(
         },
         ..TestRun::default()
     };
-    bpf(BPF_PROG_TEST_RUN, &mut test)?;
+    // SAFETY: `frame`, `context` and `out` have the given sizes, and the kernel writes only `out`.
+    unsafe { bpf(BPF_PROG_TEST_RUN, &mut test) }?;
     out.truncate(test.data_size_out as usize);
     Ok((test.returned, out))
 }
