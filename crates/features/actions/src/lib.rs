@@ -38,7 +38,7 @@ use heartprobe_incidents::Severity;
 pub use self::{
     config::ActionSettings,
     decision::{
-        coverage::{Coverage, Scope},
+        coverage::{RuleCoverage, Scope},
         limits::ActionLimits,
         notices::incident_event,
     },

@@ -24,7 +24,8 @@ use heartprobe_history::HistoryOutline;
 use heartprobe_os::clock;
 
 use self::{
-    audit::Audit, incidents::IncidentUpload, merge::Coverage, outages::OutageUpload, writer::Writer,
+    audit::Audit, incidents::IncidentUpload, merge::UploadCoverage, outages::OutageUpload,
+    writer::Writer,
 };
 pub(crate) use self::{
     history::LocalHistory,
@@ -245,7 +246,7 @@ impl<'a> Upload<'a> {
         upload: &mut OutageUpload,
         period: Range<u64>,
         now: u64,
-    ) -> Result<Option<Coverage>, ArchiveError> {
+    ) -> Result<Option<UploadCoverage>, ArchiveError> {
         let window = period.start..period.end.min(now);
         let Some(local) = self.history.read(window, now, outages::collect).await? else {
             return Ok(None);
@@ -256,7 +257,7 @@ impl<'a> Upload<'a> {
         } else {
             self.cursor.correctable_since(local.is_whole)
         };
-        let coverage = Coverage {
+        let coverage = UploadCoverage {
             observed: local.observed,
             since: since.max(period.start),
             archived: self.cursor.archived,
@@ -281,7 +282,7 @@ impl<'a> Upload<'a> {
     async fn compare_sums(
         &mut self,
         days: Range<u64>,
-        coverage: &Coverage,
+        coverage: &UploadCoverage,
         now: u64,
     ) -> Result<Option<usize>, ArchiveError> {
         let mut count = 0;

@@ -28,7 +28,7 @@ pub use self::{
     survey::JobReading,
 };
 use self::{reports::IncomingOutput, survey::Survey};
-use crate::{Coverage, JobRecord, WallClock, job::Job};
+use crate::{JobRecord, ListeningCoverage, WallClock, job::Job};
 
 /// A longer time between two calls of [`JobBoard::listen`] means that the monitor was paused.
 const MAX_PAUSE: Duration = Duration::from_secs(10);
@@ -37,7 +37,7 @@ const MAX_PAUSE: Duration = Duration::from_secs(10);
 #[derive(Debug, Default)]
 pub struct SavedJobs {
     /// When reports could be received.
-    pub coverage: Coverage,
+    pub coverage: ListeningCoverage,
     /// By [`Job::id`].
     pub records: BTreeMap<String, Arc<JobRecord>>,
     /// Whether the machine has run since, so that a step of its clock can be measured.
@@ -84,7 +84,7 @@ pub struct JobBoard {
     /// Which changes are on disk.
     pub saves: SaveProgress,
     table: ArcSwap<JobTable>,
-    coverage: ArcSwap<Coverage>,
+    coverage: ArcSwap<ListeningCoverage>,
     /// Whether the monitor could receive reports at the last call of [`JobBoard::listen`].
     is_listening: AtomicBool,
     /// Whether this run has listened, so that the coverage has its start.
@@ -216,33 +216,33 @@ impl JobBoard {
         self.is_listening.store(is_able, Relaxed);
     }
 
-    fn extend(&self, coverage: &mut Coverage, now: u64) {
+    fn extend(&self, coverage: &mut ListeningCoverage, now: u64) {
         let is_paused = now.saturating_sub(coverage.end()) >= MAX_PAUSE.as_millis() as u64;
         coverage.extend(now, self.is_listening.load(Relaxed) && !is_paused);
     }
 
     /// Returns when reports could be received, for other monitors; `None` while this one starts.
-    pub fn coverage(&self) -> Option<Arc<Coverage>> {
+    pub fn coverage(&self) -> Option<Arc<ListeningCoverage>> {
         self.has_listened
             .load(Relaxed)
             .then(|| self.current_coverage().into())
     }
 
     /// Takes in the coverage of another monitor, whose clock is so many ms ahead.
-    pub fn hear_coverage(&self, other: &Coverage, offset: i64) {
+    pub fn hear_coverage(&self, other: &ListeningCoverage, offset: i64) {
         self.change_coverage(|coverage| coverage.merge(other, offset));
     }
 
     /// Returns when reports could be received.
-    pub fn current_coverage(&self) -> Coverage {
-        let mut coverage = Coverage::clone(&self.coverage.load());
+    pub fn current_coverage(&self) -> ListeningCoverage {
+        let mut coverage = ListeningCoverage::clone(&self.coverage.load());
         coverage.follow((self.clock)());
         coverage
     }
 
-    fn change_coverage(&self, change: impl Fn(&mut Coverage)) {
+    fn change_coverage(&self, change: impl Fn(&mut ListeningCoverage)) {
         self.coverage.rcu(|coverage| {
-            let mut coverage = Coverage::clone(coverage);
+            let mut coverage = ListeningCoverage::clone(coverage);
             coverage.follow((self.clock)());
             change(&mut coverage);
             coverage

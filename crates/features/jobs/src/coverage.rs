@@ -12,7 +12,7 @@ const KEPT: usize = 100;
 
 /// The time in which a monitor, or any of its cluster, has listened.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Coverage {
+pub struct ListeningCoverage {
     /// From the first to the last moment; empty before the first.
     time: Range<u64>,
     /// The outages in between, the oldest first.
@@ -22,7 +22,7 @@ pub struct Coverage {
     boot: Option<i64>,
 }
 
-impl Coverage {
+impl ListeningCoverage {
     /// Notes that the monitor listens at `now`, and whether it has done so since the last call.
     pub fn extend(&mut self, now: u64, is_unbroken: bool) {
         if self.time.end == 0 {

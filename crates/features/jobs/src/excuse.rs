@@ -20,7 +20,7 @@ use std::{ops::Range, time::Duration};
 
 use heartprobe_time::time_set::overlap;
 
-use crate::{Coverage, JobRecord, JobSchedule, Run};
+use crate::{JobRecord, JobSchedule, ListeningCoverage, Run};
 
 /// For how long `heartprobe beat` repeats a report.
 pub(crate) const RETRIES: Duration = Duration::from_secs(9);
@@ -35,7 +35,7 @@ const JITTER: i64 = 2_000;
 pub(crate) struct Excuses<'a> {
     pub schedule: &'a JobSchedule,
     pub record: &'a JobRecord,
-    pub coverage: &'a Coverage,
+    pub coverage: &'a ListeningCoverage,
 }
 
 impl Excuses<'_> {

@@ -1,7 +1,8 @@
 //! Jobs that run on a schedule, and the URLs at which jobs and services report by HTTP. See `docs/jobs.md`.
 //!
-//! A [`JobStatus`] follows from the [`JobSchedule`], the [`JobRecord`] of the last runs and the monitor's [`Coverage`]. These types
-//! do no I/O and have no clock. Times are in ms since the Unix epoch.
+//! A [`JobStatus`] follows from the [`JobSchedule`], the [`JobRecord`] of the last runs and the
+//! monitor's [`ListeningCoverage`]. These types do no I/O and have no clock. Times are in ms since
+//! the Unix epoch.
 
 #![forbid(unsafe_code)]
 
@@ -28,7 +29,7 @@ mod wall_clock;
 
 pub use self::{
     config::JobSettings,
-    coverage::Coverage,
+    coverage::ListeningCoverage,
     feature::Jobs,
     record::{JobRecord, Run},
     schedule::{JobSchedule, Rhythm},

@@ -7,7 +7,7 @@ use heartprobe_time::calendar;
 use heartprobe_values::duration::rounded;
 use serde::{Deserialize, Serialize};
 
-use crate::{Coverage, JobRecord, JobSchedule, Run, excuse::Excuses};
+use crate::{JobRecord, JobSchedule, ListeningCoverage, Run, excuse::Excuses};
 
 /// Older times are shown with their date.
 const SAME_DAY: Duration = Duration::from_hours(20);
@@ -85,7 +85,12 @@ pub struct JobStatus {
 
 impl JobStatus {
     /// Judges a job at `now`. Of the reports that are missing since its last end, one is excused if an outage may have hidden it.
-    pub fn of(schedule: &JobSchedule, record: &JobRecord, coverage: &Coverage, now: u64) -> Self {
+    pub fn of(
+        schedule: &JobSchedule,
+        record: &JobRecord,
+        coverage: &ListeningCoverage,
+        now: u64,
+    ) -> Self {
         let [grace, max_duration] =
             [schedule.grace, schedule.max_duration].map(|time| time.as_millis() as u64);
         let excuses = Excuses {

@@ -27,7 +27,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
 use crate::{
-    Coverage, JobRecord,
+    JobRecord, ListeningCoverage,
     board::{JobBoard, REFRESH_INTERVAL, SavedJobs, SeenRecords},
 };
 
@@ -72,7 +72,7 @@ struct Content<R> {
     /// Whether the monitor wrote it when it stopped.
     #[serde(default)]
     is_final: bool,
-    coverage: Coverage,
+    coverage: ListeningCoverage,
     records: BTreeMap<String, R>,
 }
 
@@ -172,7 +172,7 @@ impl JobFiles {
 
     fn encode(
         &self,
-        coverage: Coverage,
+        coverage: ListeningCoverage,
         records: &BTreeMap<String, Arc<JobRecord>>,
         is_final: bool,
     ) -> serde_json::Result<Vec<u8>> {

@@ -23,7 +23,7 @@ const START: u64 = 1_767_225_600_000;
 struct Trial {
     schedule: JobSchedule,
     record: JobRecord,
-    coverage: Coverage,
+    coverage: ListeningCoverage,
     run: u32,
     /// When that run began by the sender's clock, which is ahead.
     sent: u64,
@@ -31,7 +31,7 @@ struct Trial {
 
 impl Trial {
     fn new(rhythm: Rhythm) -> Self {
-        let (mut record, mut coverage) = (JobRecord::default(), Coverage::default());
+        let (mut record, mut coverage) = (JobRecord::default(), ListeningCoverage::default());
         record.since = START;
         coverage.extend(START, true);
         let schedule = JobSchedule {

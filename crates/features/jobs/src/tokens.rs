@@ -12,15 +12,15 @@ use ring::{
 };
 
 /// The identities of a host, or 0, and of a job or service.
-type Subject = [u64; 2];
+type TokenSubject = [u64; 2];
 
 /// Makes and checks tokens.
 #[derive(Clone, Default)]
 pub struct BeatTokens {
     key: Option<hmac::Key>,
     /// Tokens that users have chosen, by digest: the time of a lookup then reveals nothing about them.
-    chosen: HashMap<Vec<u8>, Subject>,
-    by_subject: HashMap<Subject, String>,
+    chosen: HashMap<Vec<u8>, TokenSubject>,
+    by_subject: HashMap<TokenSubject, String>,
 }
 
 impl fmt::Debug for BeatTokens {
@@ -42,7 +42,7 @@ impl BeatTokens {
     }
 
     /// Has a subject use this token, and no derived one.
-    pub(super) fn add(&mut self, token: String, subject: Subject) -> Result<(), &'static str> {
+    pub(super) fn add(&mut self, token: String, subject: TokenSubject) -> Result<(), &'static str> {
         if !token
             .bytes()
             .all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
@@ -64,7 +64,7 @@ impl BeatTokens {
     }
 
     /// Returns the token of a subject, if it has one.
-    pub fn token(&self, subject: Subject) -> Option<String> {
+    pub fn token(&self, subject: TokenSubject) -> Option<String> {
         let derived = || {
             let names = subject.map(u64::to_be_bytes).concat();
             let tag = hmac::sign(self.key.as_ref()?, &names);
@@ -74,7 +74,7 @@ impl BeatTokens {
     }
 
     /// Returns the subject of a token, if it is valid.
-    pub fn subject(&self, token: &str) -> Option<Subject> {
+    pub fn subject(&self, token: &str) -> Option<TokenSubject> {
         let given = digest_of(token);
         let derived = || {
             let bytes = BASE64_URL_SAFE_NO_PAD.decode(token).ok()?;

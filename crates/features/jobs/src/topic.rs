@@ -7,7 +7,7 @@ use heartprobe_live::maintenance::Maintenance;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Coverage, JobRecord,
+    JobRecord, ListeningCoverage,
     board::{JobBoard, SeenRecords},
 };
 
@@ -15,7 +15,7 @@ use crate::{
 #[serde(rename_all = "lowercase")]
 enum JobNews {
     Record(String, JobRecord),
-    Coverage(Coverage),
+    Coverage(ListeningCoverage),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -27,7 +27,7 @@ struct JobMessage {
 struct AnnouncedJobs<'a> {
     board: &'a JobBoard,
     told: SeenRecords,
-    coverage: Option<Arc<Coverage>>,
+    coverage: Option<Arc<ListeningCoverage>>,
 }
 
 impl Announcer for AnnouncedJobs<'_> {

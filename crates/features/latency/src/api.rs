@@ -39,7 +39,7 @@ use serde::{Deserialize, Serialize};
 use self::{
     shard::{Observer, Shard},
     steps::{DAY, LatencyStep, csv, read_steps, rounded, times},
-    subject::Subject,
+    subject::LatencySubject,
 };
 use crate::{
     DamagedFiles, Summary, TIERS, Tier,
@@ -160,7 +160,7 @@ async fn get_latency(
     let is_zone = query.label.is_some();
     let folder = board.folder.get().cloned();
     let find = move || {
-        let subject = Subject::find(&live, &query)?;
+        let subject = LatencySubject::find(&live, &query)?;
         let endpoints = is_csv.then(|| subject.endpoints(&live));
         Ok::<_, Problem>((subject, endpoints.unwrap_or_default()))
     };

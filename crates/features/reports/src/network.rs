@@ -19,7 +19,7 @@ use heartprobe_time::time_set::overlap;
 use super::{
     costs::period,
     query::ReportQuery,
-    scopes::{Coverage, Scope},
+    scopes::{Scope, ScopeCoverage},
     types::{NetworkReport, ScopeQuality},
 };
 
@@ -46,7 +46,7 @@ pub(super) fn make(
     live: &Live,
     monitor: Option<String>,
     query: &ReportQuery,
-    scopes: &BTreeMap<Scope<'_>, Coverage>,
+    scopes: &BTreeMap<Scope<'_>, ScopeCoverage>,
     time: &Range<u64>,
     incidents: &[Arc<Incident>],
     now: u64,
@@ -106,7 +106,7 @@ fn list_incidents(
     incidents: &[Arc<Incident>],
     fleet: &Fleet,
     query: &ReportQuery,
-    scopes: &BTreeMap<Scope<'_>, Coverage>,
+    scopes: &BTreeMap<Scope<'_>, ScopeCoverage>,
     time: &Range<u64>,
     missing: &mut Vec<String>,
 ) -> Vec<Arc<Incident>> {
@@ -137,7 +137,7 @@ fn request_ids(incidents: &[Arc<Incident>]) -> Vec<String> {
 
 /// Names the scopes whose row is missing.
 fn describe_unrecorded(
-    scopes: &BTreeMap<Scope<'_>, Coverage>,
+    scopes: &BTreeMap<Scope<'_>, ScopeCoverage>,
     history: &PeriodSummaries,
 ) -> Option<String> {
     let unrecorded: Vec<_> = scopes
@@ -159,7 +159,7 @@ fn is_selected(
     incident: &Incident,
     fleet: &Fleet,
     query: &ReportQuery,
-    scopes: &BTreeMap<Scope<'_>, Coverage>,
+    scopes: &BTreeMap<Scope<'_>, ScopeCoverage>,
 ) -> bool {
     let has_label = |&(name, value): &(&str, &str)| match name {
         "group" => incident.groups.contains(value),
@@ -199,7 +199,7 @@ fn is_selected(
 
 /// Returns a row for each scope of which something was recorded.
 fn rows(
-    scopes: &BTreeMap<Scope<'_>, Coverage>,
+    scopes: &BTreeMap<Scope<'_>, ScopeCoverage>,
     history: &PeriodSummaries,
     by: Option<&str>,
 ) -> Vec<ScopeQuality> {

@@ -16,7 +16,7 @@ pub(super) type Scope<'a> = Vec<(&'a str, &'a str)>;
 
 /// Whether the query selects the hosts of a scope.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Coverage {
+pub(super) struct ScopeCoverage {
     has_selected: bool,
     pub has_others: bool,
     /// Whether the history should have figures for it.
@@ -28,7 +28,7 @@ pub(super) struct Coverage {
 #[derive(Debug, Default)]
 pub(super) struct Scopes<'a> {
     levels: &'a [String],
-    found: BTreeMap<Scope<'a>, Coverage>,
+    found: BTreeMap<Scope<'a>, ScopeCoverage>,
 }
 
 impl<'a> Scopes<'a> {
@@ -71,7 +71,7 @@ impl<'a> Scopes<'a> {
         mut self,
         fleet: &'a Fleet,
         query: &ReportQuery,
-    ) -> BTreeMap<Scope<'a>, Coverage> {
+    ) -> BTreeMap<Scope<'a>, ScopeCoverage> {
         // The sums have used part of the selector's work limit. A selector that exceeded it stays refused.
         if let Some(label) = query.label.as_ref().filter(|label| label.check().is_ok()) {
             label.restart();

@@ -19,7 +19,7 @@ use probe_common::index::TargetIndex;
 use super::{
     costs::{self, costliest, count_by},
     query::{Period, ReportQuery},
-    scopes::{Coverage, Scope, Scopes},
+    scopes::{Scope, ScopeCoverage, Scopes},
     targets::TargetSums,
     types::{
         AvailabilityReport, FleetReport, GroupAvailability, NetworkReport, TargetAvailability,
@@ -166,7 +166,7 @@ pub(super) fn make(
     period: &Period,
     outages: &[Arc<Incident>],
     now: u64,
-    network: &dyn Fn(&BTreeMap<Scope<'_>, Coverage>) -> NetworkReport,
+    network: &dyn Fn(&BTreeMap<Scope<'_>, ScopeCoverage>) -> NetworkReport,
 ) -> io::Result<(
     FleetReport,
     impl Iterator<Item = TargetAvailability> + Send + use<>,

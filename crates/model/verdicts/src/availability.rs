@@ -89,7 +89,7 @@ impl AddAssign for Availability {
 
 /// The time that a report is about.
 #[derive(Clone, Debug, Default)]
-pub struct Coverage {
+pub struct HistoryCoverage {
     /// The periods for which the monitor has a record.
     pub observed: TimeSet,
     /// The periods without a record.
@@ -396,7 +396,7 @@ impl StateTimeline {
     pub fn count(
         &self,
         period: &Range<u64>,
-        coverage: &Coverage,
+        coverage: &HistoryCoverage,
         maintenance: &TimeSet,
         configured: u64,
     ) -> Availability {
@@ -408,7 +408,7 @@ impl StateTimeline {
     #[doc(hidden)]
     pub fn counter<'a>(
         &'a self,
-        coverage: &'a Coverage,
+        coverage: &'a HistoryCoverage,
         maintenance: &'a TimeSet,
         configured: u64,
     ) -> PeriodCounter<'a> {

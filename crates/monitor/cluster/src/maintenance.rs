@@ -32,7 +32,7 @@ const MIN_OFFSET: u64 = 2_000;
 #[derive(Serialize, Deserialize)]
 pub struct MaintenanceMessage {
     #[serde(flatten)]
-    decision: Decision,
+    decision: OperatorDecision,
     /// The sender's time, ms since the Unix epoch.
     clock: Option<i64>,
 }
@@ -41,7 +41,7 @@ impl MaintenanceMessage {
     /// Returns a message that changes nothing.
     pub fn repeating(hold: Hold, now: SystemTime) -> Self {
         Self {
-            decision: Decision::Actions(hold),
+            decision: OperatorDecision::Actions(hold),
             clock: Some(millis(now)),
         }
     }
@@ -50,7 +50,7 @@ impl MaintenanceMessage {
 /// What an operator has decided.
 #[derive(Serialize, Deserialize)]
 #[serde(untagged)]
-enum Decision {
+enum OperatorDecision {
     Maintenance(MaintenanceWindow),
     Actions(Hold),
 }
@@ -74,12 +74,12 @@ impl AnnouncedMaintenance {
         };
         let new = windows.iter().filter(is_new);
         let mut news: Vec<_> = new
-            .map(|window| Decision::Maintenance((**window).clone()))
+            .map(|window| OperatorDecision::Maintenance((**window).clone()))
             .collect();
         // A repeated hold changes nothing, so it can carry the clock: older versions reject new kinds of messages.
         let age = self.sent.and_then(|sent| now.duration_since(sent).ok());
         if hold != self.hold || age.is_none_or(|age| age >= CLOCK_INTERVAL) {
-            news.push(Decision::Actions(hold));
+            news.push(OperatorDecision::Actions(hold));
             self.sent = Some(now);
         }
         (self.windows, self.hold) = (windows, hold);
@@ -104,7 +104,7 @@ pub fn hear(
     let MaintenanceMessage { decision, clock } = MaintenanceMessage::deserialize(fields)?;
     let offset = clock.map(|clock| whole_seconds(clock.saturating_sub(millis(now))));
     match decision {
-        Decision::Maintenance(mut window) => {
+        OperatorDecision::Maintenance(mut window) => {
             // A window that recurs follows the calendar of each monitor.
             let shift = offset.filter(|_| window.repeat().is_none());
             let times = [&mut window.since, &mut window.until].into_iter();
@@ -114,7 +114,7 @@ pub fn hear(
             }
             maintenance.add(window);
         }
-        Decision::Actions(hold) => maintenance.set_hold(hold),
+        OperatorDecision::Actions(hold) => maintenance.set_hold(hold),
     }
     Ok(offset)
 }

@@ -37,7 +37,7 @@ use heartprobe_os::clock::MIN_STEP_MS;
 use heartprobe_storage::damage::Damage;
 use heartprobe_time::time_set::TimeSet;
 use heartprobe_verdicts::{
-    availability::{Availability, BOOT_TIME, Coverage, StateChange, StateTimeline},
+    availability::{Availability, BOOT_TIME, HistoryCoverage, StateChange, StateTimeline},
     cause::CauseKind,
     verdict::State,
 };
@@ -77,7 +77,7 @@ pub struct FleetHistory {
     gaps: Vec<Range<u64>>,
     /// The time that has a record, in or outside of the window.
     recorded: TimeSet,
-    coverage: Coverage,
+    coverage: HistoryCoverage,
     numbers: TargetNumbers,
     timelines: Timelines,
     /// If it is set, availability is that of this service, and not that of its hosts.
@@ -143,7 +143,7 @@ impl FleetHistory {
             epochs: Epochs::default(),
             gaps: Vec::new(),
             recorded: TimeSet::default(),
-            coverage: Coverage::default(),
+            coverage: HistoryCoverage::default(),
             numbers: TargetNumbers::new(whole.fleet.clone()),
             timelines: Timelines::default(),
             service: service.map(|name| ServiceHistory::new(name, &whole, snapshot)),

@@ -6,7 +6,7 @@
 use std::ops::Range;
 
 use heartprobe_time::time_set::{TimeSet, overlap};
-use heartprobe_verdicts::availability::Coverage;
+use heartprobe_verdicts::availability::HistoryCoverage;
 
 /// The periods between the steps back of the clock, each in steady time and with its skew.
 #[derive(Debug, Default)]
@@ -37,7 +37,7 @@ impl Epochs {
 
     /// Returns the steady time of a window. A time that the clock has shown twice counts each time that it was recorded, or once as
     /// unobserved.
-    pub fn coverage(&self, window: &Range<u64>, recorded: &TimeSet, now: u64) -> Coverage {
+    pub fn coverage(&self, window: &Range<u64>, recorded: &TimeSet, now: u64) -> HistoryCoverage {
         let shifted = |time: &Range<u64>, skew: u64| time.start + skew..time.end + skew;
         let mut steady: Vec<_> = (self.0.iter())
             .map(|(time, skew)| overlap(time, &shifted(window, *skew)))
@@ -53,7 +53,7 @@ impl Epochs {
             rest.end = rest.end.min(own.start);
             unobserved.extend(covered.gaps_within(own).map(|gap| shifted(&gap, *skew)));
         }
-        Coverage {
+        HistoryCoverage {
             observed: steady
                 .into_iter()
                 .flat_map(|time| recorded.within(time))
@@ -87,7 +87,7 @@ mod tests {
         epochs.set_skew(500, 0);
         epochs.set_skew(1_000, 900);
         let recorded = [500..1_010, 1_920..2_000].into_iter().collect();
-        let Coverage {
+        let HistoryCoverage {
             observed,
             unobserved,
         } = epochs.coverage(&window, &recorded, 1_100);

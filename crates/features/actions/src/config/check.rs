@@ -12,7 +12,9 @@ use heartprobe_values::{
 };
 use heartprobe_verdicts::verdict::State;
 
-use crate::{Action, ActionRule, ActionRules, Coverage, Trigger, kinds::rule_targets::RuleTargets};
+use crate::{
+    Action, ActionRule, ActionRules, RuleCoverage, Trigger, kinds::rule_targets::RuleTargets,
+};
 
 /// Targets that are named of each action.
 const NAMED: usize = 3;
@@ -31,7 +33,7 @@ impl fmt::Display for ActionReport<'_> {
         let mut rows = vec![headings.map(str::to_owned)];
         let mut warnings = String::new();
         for rule in self.rules.iter() {
-            let coverage = Coverage::of(rule, self.fleet);
+            let coverage = RuleCoverage::of(rule, self.fleet);
             let limits = coverage
                 .groups
                 .values()
@@ -101,7 +103,7 @@ impl fmt::Display for ActionReport<'_> {
 
 impl ActionReport<'_> {
     /// Returns the services that should decide about the rule's hosts, but that none of them has.
-    fn missing_services<'a>(&self, rule: &'a ActionRule, coverage: &Coverage) -> Vec<&'a str> {
+    fn missing_services<'a>(&self, rule: &'a ActionRule, coverage: &RuleCoverage) -> Vec<&'a str> {
         let is_missing = |name: &&str| {
             let hosts = coverage.targets.iter();
             let mut services = hosts.flat_map(|&host| self.fleet.services_of(host));
@@ -112,7 +114,7 @@ impl ActionReport<'_> {
     }
 
     /// Returns how many targets or services there are, with the first names.
-    fn covered(&self, coverage: &Coverage) -> String {
+    fn covered(&self, coverage: &RuleCoverage) -> String {
         let targets = coverage
             .targets
             .iter()

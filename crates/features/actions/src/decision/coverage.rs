@@ -64,7 +64,7 @@ pub struct GroupCoverage {
 
 /// The targets or services of one fleet that a rule covers.
 #[derive(Debug, Default)]
-pub struct Coverage {
+pub struct RuleCoverage {
     /// The targets, for rules about targets.
     pub targets: Vec<TargetIndex>,
     /// The services, for rules about services.
@@ -73,7 +73,7 @@ pub struct Coverage {
     pub groups: HashMap<Arc<str>, GroupCoverage>,
 }
 
-impl Coverage {
+impl RuleCoverage {
     /// Returns what a rule covers of a fleet.
     pub fn of(rule: &ActionRule, fleet: &Fleet) -> Self {
         let (mut coverage, scope) = (Self::default(), &rule.scope);

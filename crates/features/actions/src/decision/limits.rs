@@ -42,7 +42,7 @@ impl ActionLimits {
 
 /// What has changed.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Decision {
+pub struct RuleDecision {
     /// The rule acts on these from now on.
     pub started: Vec<Subject>,
     /// The rule no longer acts on these.
@@ -57,7 +57,7 @@ pub struct Decision {
     pub held_back: Vec<(Subject, RuleLimit)>,
 }
 
-impl Decision {
+impl RuleDecision {
     /// Notes that a limit keeps the rule from acting on a subject.
     pub fn hold_back(&mut self, subject: &Subject, limit: RuleLimit) {
         let group = &subject.target().group;

@@ -18,7 +18,7 @@ use heartprobe_time::{Moment, nanos};
 
 use super::{
     coverage::GroupCoverage,
-    limits::{ActionLimits, ActiveSubjects, Decision},
+    limits::{ActionLimits, ActiveSubjects, RuleDecision},
 };
 
 /// How long a new outage of a flapping subject must last before a command starts again.
@@ -241,7 +241,7 @@ impl Selection {
         groups: &Groups,
         candidates: &Candidates,
         now: Moment,
-    ) -> Decision {
+    ) -> RuleDecision {
         let mut applicants = self.watch(wait, groups, candidates, now);
         applicants.retain(|applicant| applicant.candidate.absent_from.is_none());
         applicants.sort_unstable_by_key(|next| {
@@ -249,7 +249,7 @@ impl Selection {
             let rank = [next.candidate.is_up, next.is_new, next.candidate.is_planned];
             (rank, next.record.phase, next.subject)
         });
-        let mut decision = Decision::default();
+        let mut decision = RuleDecision::default();
         let recovered = self.active().iter();
         let recovered = recovered.filter(|subject| self.records[*subject].phase == Phase::Well);
         decision.ended.extend(recovered.cloned());

@@ -25,7 +25,7 @@ use tokio::{
 };
 
 use crate::{
-    ActionError, ActionEvent, ActionPhase, ActionRule, Coverage,
+    ActionError, ActionEvent, ActionPhase, ActionRule, RuleCoverage,
     kinds::{
         kind::{ActionKind, OrderPolicy, ServerContext, Task},
         listen::listen,
@@ -298,7 +298,7 @@ async fn follow(
 /// if none would be left.
 fn in_service(rule: &ActionRule, fleet: &Fleet, rule_targets: &RuleTargets) -> GroupAddresses {
     let mut groups: HashMap<_, [Vec<IpAddr>; 2]> = HashMap::new();
-    for index in Coverage::of(rule, fleet).targets {
+    for index in RuleCoverage::of(rule, fleet).targets {
         let Some(target) = fleet.target(index) else {
             continue;
         };

@@ -18,7 +18,7 @@ use serde::Serialize;
 use tokio::time::sleep;
 
 use crate::{
-    ActionError, ActionEvent, ActionPhase, ActionRule, Coverage, Template,
+    ActionError, ActionEvent, ActionPhase, ActionRule, RuleCoverage, Template,
     decision::announcements::RuleVerdicts,
     history::recorder::RuleRecorder,
     kinds::{
@@ -148,7 +148,7 @@ impl RenderedFile {
             .map(|(number, group)| (number, GroupValues::new(group)))
             .collect();
         let mut all = Vec::new();
-        for index in Coverage::of(rule, fleet).targets {
+        for index in RuleCoverage::of(rule, fleet).targets {
             let Some(target) = fleet.target(index) else {
                 continue;
             };

@@ -21,7 +21,7 @@ pub(super) struct Outage {
 
 /// What the local history and the database know.
 #[derive(Debug)]
-pub(super) struct Coverage {
+pub(super) struct UploadCoverage {
     /// The time of which this monitor has a record.
     pub observed: TimeSet,
     /// From when on it may correct the database.
@@ -30,7 +30,7 @@ pub(super) struct Coverage {
     pub archived: u64,
 }
 
-impl Coverage {
+impl UploadCoverage {
     fn has_observed(&self, start: u64, end: u64) -> bool {
         self.observed.gaps_within(start..end).next().is_none()
     }
@@ -61,7 +61,7 @@ pub(super) fn merge(
     stored: &[Outage],
     mut local: Vec<Outage>,
     is_up: bool,
-    coverage: &Coverage,
+    coverage: &UploadCoverage,
 ) -> Vec<Outage> {
     let mut kept = Vec::new();
     for old in stored {
@@ -142,7 +142,7 @@ mod tests {
             };
             periods.iter().map(outage).collect()
         };
-        let coverage = Coverage {
+        let coverage = UploadCoverage {
             observed: observed
                 .iter()
                 .map(|(start, end)| start * 1_000..end * 1_000)

@@ -14,7 +14,7 @@ use serde::Serialize;
 
 use super::{
     history::Reading,
-    merge::{Coverage, Outage, merge},
+    merge::{Outage, UploadCoverage, merge},
     writer::{MAX_GROUP, MAX_TARGET, Writer, stored_name},
 };
 use crate::{database::json, error::ArchiveError};
@@ -143,7 +143,7 @@ impl OutageUpload {
         writer: &Writer<'_>,
         mut local: HashMap<TargetId, HostOutages>,
         period: &Range<u64>,
-        coverage: &Coverage,
+        coverage: &UploadCoverage,
         live: &Live,
     ) -> Result<(), ArchiveError> {
         local.retain(|_, host| {
@@ -194,7 +194,7 @@ async fn write(
     writer: &Writer<'_>,
     hosts: &[(TargetId, HostOutages)],
     period: &Range<u64>,
-    coverage: &Coverage,
+    coverage: &UploadCoverage,
     live: &Live,
 ) -> Result<Vec<TargetId>, ArchiveError> {
     let (database, cluster, until) = (writer.database, writer.cluster, period.end.to_string());

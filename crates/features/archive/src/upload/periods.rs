@@ -8,7 +8,7 @@ use std::ops::Range;
 use heartprobe_time::time_set::TimeSet;
 use serde::Deserialize;
 
-use super::merge::Coverage;
+use super::merge::UploadCoverage;
 
 pub(crate) const DAY: u64 = 86_400_000;
 
@@ -34,7 +34,7 @@ pub(super) struct StoredPeriod {
 pub(super) fn to_write(
     day: &Range<u64>,
     stored: &[StoredPeriod],
-    coverage: &Coverage,
+    coverage: &UploadCoverage,
 ) -> Vec<Range<u64>> {
     let kept = stored.iter().enumerate().filter_map(|(place, period)| {
         let last_end = coverage
@@ -70,7 +70,7 @@ mod tests {
             recorded: recorded.map(|hours| hours * HOUR),
             fraction: 0.5,
         };
-        let coverage = Coverage {
+        let coverage = UploadCoverage {
             observed: observed
                 .iter()
                 .map(|(start, end)| start * HOUR..end * HOUR)

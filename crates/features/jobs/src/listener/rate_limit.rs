@@ -11,19 +11,19 @@ const INTERVAL: Duration = Duration::from_millis(500);
 const BURST: u32 = 30;
 
 /// The identity of a known URL, and whether the request reports a failure: other requests never use up the limit for failures.
-type Subject = Option<([u64; 2], bool)>;
+type RateLimitKey = Option<([u64; 2], bool)>;
 
 /// The generic cell rate algorithm.
 #[derive(Default)]
 pub(super) struct RateLimit {
     /// When the bucket of each subject is full again.
-    refilled: HashMap<Subject, Moment>,
+    refilled: HashMap<RateLimitKey, Moment>,
     next_cleanup: Moment,
 }
 
 impl RateLimit {
     /// Counts a request at `now`, unless it is one too many.
-    pub fn admits(&mut self, subject: Subject, now: Moment) -> bool {
+    pub fn admits(&mut self, subject: RateLimitKey, now: Moment) -> bool {
         if now >= self.next_cleanup {
             self.next_cleanup = now + (BURST * INTERVAL).as_nanos() as u64;
             self.refilled.retain(|_, refilled| *refilled > now);

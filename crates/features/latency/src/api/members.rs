@@ -22,7 +22,7 @@ use heartprobe_web::api::{
 use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
 
-use super::subject::Subject;
+use super::subject::LatencySubject;
 use crate::board::{LatencyBoard, Series};
 
 /// The history of at most so many members is read, whatever the size of the group.
@@ -143,7 +143,11 @@ impl Members {
         }
         let is_zone = || {
             let labels = labels.as_ref().filter(|_| group.is_none());
-            labels.is_some_and(|labels| Subject::zone(&overview, topology, labels).series.is_some())
+            labels.is_some_and(|labels| {
+                LatencySubject::zone(&overview, topology, labels)
+                    .series
+                    .is_some()
+            })
         };
         let kind = match kind {
             Some(kind) => kind,

@@ -17,7 +17,7 @@ use crate::{
 
 /// A host, a group or a zone.
 #[derive(Debug, Default)]
-pub(super) struct Subject {
+pub(super) struct LatencySubject {
     pub series: Option<Series>,
     /// Why it is not recorded.
     pub missing: Option<String>,
@@ -29,7 +29,7 @@ pub(super) struct Subject {
     labels: BTreeMap<String, String>,
 }
 
-impl Subject {
+impl LatencySubject {
     pub fn find(live: &Live, query: &LatencyQuery) -> Result<Self, Problem> {
         let overview = live.overview();
         let mut subject = match (&query.group, &query.target, &query.label) {

@@ -9,7 +9,7 @@ use heartprobe_live::{
 use heartprobe_rows::table::Table;
 use heartprobe_time::{Moment, time_set::TimeSet};
 use heartprobe_verdicts::{
-    availability::{Coverage, LapseKind, StateChange, StateTimeline},
+    availability::{HistoryCoverage, LapseKind, StateChange, StateTimeline},
     cause::Cause,
     verdict::State,
 };
@@ -166,9 +166,9 @@ impl Trial {
                 .into_iter()
                 .collect()
         };
-        let coverage = Coverage {
+        let coverage = HistoryCoverage {
             observed: since(START),
-            ..Coverage::default()
+            ..HistoryCoverage::default()
         };
         let window = since(self.window_start);
         let sum = self

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use self::hosts::SavedHosts;
 use super::{
     life_cycle::{findings, paths},
-    values::{Clock, Member, OpenIncident, Subject},
+    values::{Clock, Member, MemberId, OpenIncident},
 };
 use crate::{
     Incident, IncidentKind, IncidentScope, Pattern, Release, Severity, register::Register,
@@ -168,7 +168,7 @@ impl SavedIncidents {
                     ..Member::new(key, is_affected)
                 };
                 keys.into_iter()
-                    .map(move |key| (Subject::Key(key), member(key)))
+                    .map(move |key| (MemberId::Key(key), member(key)))
             };
             let members = members(saved.affected, true).chain(members(saved.recovering, false));
             OpenIncident {

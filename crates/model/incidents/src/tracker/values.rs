@@ -18,7 +18,7 @@ pub use self::{
     decision::{Audience, Decision, Recipient, RemovedHost, ShortGroup},
     downtime::Downtime,
     history::{History, Past},
-    open::{Claim, Member, OpenIncident, REFERENCES, SEVERAL_GROUPS, Status, Subject, recent},
+    open::{Claim, Member, MemberId, OpenIncident, REFERENCES, SEVERAL_GROUPS, Status, recent},
     services::ServiceClocks,
     sites::{Site, Sites},
     step::{Changes, Clock, Role, START, Step, Times},

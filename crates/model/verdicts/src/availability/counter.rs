@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use heartprobe_time::time_set::{TimeSet, overlap};
 
-use super::{Availability, Condition, Coverage};
+use super::{Availability, Condition, HistoryCoverage};
 
 type Stretch = (Range<u64>, Condition);
 
@@ -18,7 +18,7 @@ pub struct PeriodCounter<'a> {
     /// For each stretch, the earliest start from it on and the latest end up to it. Both ascend,
     /// while the stretches are only roughly in order.
     bounds: Vec<Range<u64>>,
-    coverage: &'a Coverage,
+    coverage: &'a HistoryCoverage,
     maintenance: &'a TimeSet,
     configured: u64,
 }
@@ -26,7 +26,7 @@ pub struct PeriodCounter<'a> {
 impl<'a> PeriodCounter<'a> {
     pub(super) fn new(
         stretches: &'a [Stretch],
-        coverage: &'a Coverage,
+        coverage: &'a HistoryCoverage,
         maintenance: &'a TimeSet,
         configured: u64,
     ) -> Self {
@@ -114,9 +114,9 @@ mod tests {
         let mut stretches: Vec<_> = times.map(|time| (time, Condition::Unknown)).collect();
         stretches.chunks_mut(3).for_each(<[_]>::reverse);
         let none = TimeSet::default();
-        let coverage = Coverage {
+        let coverage = HistoryCoverage {
             observed: none.gaps_within(0..60).collect(),
-            ..Coverage::default()
+            ..HistoryCoverage::default()
         };
         let counter = PeriodCounter::new(&stretches, &coverage, &none, 0);
         for start in 0..60 {

@@ -43,7 +43,7 @@ impl Trial {
         let observed = unobserved.gaps_within(0..self.now).collect();
         timeline.count(
             &period,
-            &Coverage {
+            &HistoryCoverage {
                 observed,
                 unobserved,
             },
@@ -224,9 +224,9 @@ fn outage_goes_on_after_a_short_removal() {
         }
     }
     timeline.end(State::Dead, 40, &[]);
-    let coverage = Coverage {
+    let coverage = HistoryCoverage {
         observed: std::iter::once(0..40).collect(),
-        ..Coverage::default()
+        ..HistoryCoverage::default()
     };
     let counted = timeline.count(&(0..40), &coverage, &TimeSet::default(), 40);
     assert_eq!((counted.outages, counted.down), (1, 25));

@@ -61,7 +61,7 @@ fn heard(
     clock: Option<i64>,
     now: SystemTime,
 ) -> (Option<i64>, Maintenance) {
-    let decision = Decision::Maintenance(window);
+    let decision = OperatorDecision::Maintenance(window);
     let message = json_message::encode(MAINTENANCE, &MaintenanceMessage { decision, clock });
     let maintenance = Maintenance::default();
     (
@@ -84,7 +84,7 @@ fn maintenance_keeps_its_remaining_time_on_another_clock() {
     }
 }
 
-/// Older versions send and expect a bare [`Decision`].
+/// Older versions send and expect a bare [`OperatorDecision`].
 #[test]
 fn older_versions_understand_and_are_understood() {
     let (maintenance, now) = (Maintenance::default(), now());
@@ -96,8 +96,8 @@ fn older_versions_understand_and_are_understood() {
             .unwrap()
             .unwrap()
     };
-    assert!(matches!(read(0), Decision::Maintenance(read) if read == window(now)));
-    assert!(matches!(read(1), Decision::Actions(hold) if hold == Hold::default()));
+    assert!(matches!(read(0), OperatorDecision::Maintenance(read) if read == window(now)));
+    assert!(matches!(read(1), OperatorDecision::Actions(hold) if hold == Hold::default()));
 }
 
 #[test]

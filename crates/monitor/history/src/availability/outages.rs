@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use heartprobe_time::time_set::TimeSet;
-use heartprobe_verdicts::{availability::Coverage, verdict::State};
+use heartprobe_verdicts::{availability::HistoryCoverage, verdict::State};
 
 use super::FleetHistory;
 
@@ -32,7 +32,7 @@ impl FleetHistory {
             return Vec::new();
         }
         let (timeline, maintenance) = self.timeline_of(number, State::Up);
-        let coverage = Coverage {
+        let coverage = HistoryCoverage {
             observed: self.recorded.clone(),
             unobserved: TimeSet::default(),
         };

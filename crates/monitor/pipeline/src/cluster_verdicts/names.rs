@@ -30,7 +30,7 @@ pub(super) struct MatchedNames {
     /// The targets whose match may be of an old address, until the probers have applied `fleet`.
     moved: HashSet<TargetIndex>,
     /// The subjects of `fleet`, by their keys.
-    subjects: HashMap<u64, Subject>,
+    subjects: HashMap<u64, SharedAddressSubject>,
     /// The keys whose match this monitor shares.
     shared: HashSet<u64>,
     /// The keys whose match came from a peer, each with the count of its host's pongs until then.
@@ -39,7 +39,7 @@ pub(super) struct MatchedNames {
 
 /// A target at an address with several names, or one of its services.
 #[derive(Clone, Copy)]
-struct Subject {
+struct SharedAddressSubject {
     /// Covers the address, because a match says nothing about the host at another one.
     key: u64,
     target: TargetIndex,
@@ -128,7 +128,7 @@ impl MatchedNames {
     }
 
     /// Takes over a peer's match. From then on, the prober refuses the other hosts at the address.
-    fn learn(&mut self, subject: Subject) {
+    fn learn(&mut self, subject: SharedAddressSubject) {
         if !self.has_matched(subject)
             && self.board.has_peer_with(Evidence::NameMatched, subject.key)
         {
@@ -172,7 +172,7 @@ impl MatchedNames {
         }
     }
 
-    fn subject(&self, row: u32) -> Option<Subject> {
+    fn subject(&self, row: u32) -> Option<SharedAddressSubject> {
         let (fleet, addresses) = (&self.fleet, self.fleet.shared_addresses());
         if addresses.is_empty() {
             return None;
@@ -189,7 +189,7 @@ impl MatchedNames {
         let (address, name) = (host.address?, short_identity(&host.host()));
         // Heartbeats do not depend on the probe's port.
         let (ip, port) = (address.ip(), service.map_or(address.port(), |_| 0));
-        addresses.contains(ip, name).then(|| Subject {
+        addresses.contains(ip, name).then(|| SharedAddressSubject {
             key: service_key.unwrap_or_else(|| fleet.key_of(host))
                 ^ u64::from(short_identity(&format!("{ip} {port}"))),
             target,
@@ -199,21 +199,21 @@ impl MatchedNames {
         })
     }
 
-    fn has_matched(&self, subject: Subject) -> bool {
+    fn has_matched(&self, subject: SharedAddressSubject) -> bool {
         match subject.service {
             Some(service) => self.observed.sessions.is_named(service),
             None => self.observed.table.hosts()[subject.target].has_matched(),
         }
     }
 
-    fn set_matched(&self, subject: Subject, has_matched: bool) {
+    fn set_matched(&self, subject: SharedAddressSubject, has_matched: bool) {
         match subject.service {
             Some(service) => self.observed.sessions.set_named(service, has_matched),
             None => self.observed.table.hosts()[subject.target].set_matched(has_matched),
         }
     }
 
-    fn pongs(&self, subject: Subject) -> u32 {
+    fn pongs(&self, subject: SharedAddressSubject) -> u32 {
         self.observed.table.rows()[subject.target].received()
     }
 }

@@ -23,12 +23,12 @@ const REST: Seconds = 5 * MINUTE;
 const LATECOMER: Seconds = MINUTE;
 
 pub fn check(truth: &Truth<'_>, alerts: &[Alert<'_>]) -> Vec<Violation> {
-    let hosts = members(ALL).map(|host| Subject {
+    let hosts = members(ALL).map(|host| DeadlineSubject {
         host,
         service: None,
     });
     let services = members(*DATABASES).flat_map(|host| {
-        (0..SERVICES.len()).map(move |service| Subject {
+        (0..SERVICES.len()).map(move |service| DeadlineSubject {
             host,
             service: Some(service),
         })
@@ -45,14 +45,14 @@ pub fn check(truth: &Truth<'_>, alerts: &[Alert<'_>]) -> Vec<Violation> {
 }
 
 #[derive(Clone, Copy)]
-struct Subject {
+struct DeadlineSubject {
     host: usize,
     service: Option<usize>,
 }
 
 /// The least downtime that the monitors must have counted.
 #[derive(Default)]
-struct Downtime {
+struct MinimumDowntime {
     total: Seconds,
     /// For how long the present failure has lasted, or else the time since one was detectable.
     streak: Seconds,
@@ -63,7 +63,7 @@ struct Downtime {
     overdue: Seconds,
 }
 
-impl Subject {
+impl DeadlineSubject {
     fn fails(self, facts: &Facts) -> bool {
         let failing = match self.service {
             Some(service) => facts.stopped[service] & !facts.maybe_down & !facts.maybe_unwatched,
@@ -92,7 +92,7 @@ impl Subject {
         unannounced: &mut [Set],
     ) -> Option<Violation> {
         let settings = truth.scenario.settings;
-        let mut downtime = Downtime::default();
+        let mut downtime = MinimumDowntime::default();
         let (mut unlisted, mut booted) = (0, 0);
         let may_move = has(truth.scenario.readdressed_hosts(), self.host);
         // The earliest time at which the monitors can have seen the present trouble begin.
@@ -110,7 +110,7 @@ impl Subject {
                 0
             };
             if has(facts.excused, self.host) || facts.has_amnesia {
-                downtime = Downtime::default();
+                downtime = MinimumDowntime::default();
             }
             if has(facts.restarting, self.host) {
                 downtime.allowance = RESTART_TIME;

@@ -146,7 +146,7 @@ fn flapping_host_makes_room_for_a_dead_one() {
     };
     assert_eq!(decide(dead_since(1, [1]), 1).started, [host("web", 1)]);
     let flapping = candidate(1, None, true);
-    assert_eq!(decide(vec![flapping.clone()], 2), Decision::default());
+    assert_eq!(decide(vec![flapping.clone()], 2), RuleDecision::default());
     let dead = dead_since(SECOND, [2]);
     let decision = decide([vec![flapping], dead].concat(), 3);
     assert_eq!(decision.started, [host("web", 2)]);
@@ -231,7 +231,7 @@ proptest! {
             let hosts = states.iter().enumerate().filter(|(_, state)| **state >= 64);
             let candidates = hosts.map(|(number, &state)| candidate(number, (state >= 128).then_some(now), state < 96));
             let candidates: Vec<_> = candidates.collect();
-            let mut last = Decision::default();
+            let mut last = RuleDecision::default();
             for second in 0..seconds {
                 now = now + SECOND;
                 let decide = |selection: &mut Selection| {

@@ -18,7 +18,7 @@ use crate::{
     decision::{
         announcements::RuleVerdicts,
         drain::{Health, Placement, Pool},
-        limits::{ActiveSubjects, Decision},
+        limits::{ActiveSubjects, RuleDecision},
         standing::Standing,
     },
     kinds::rule_targets::RuleTargets,
@@ -100,10 +100,10 @@ impl BalancerWatch {
         view: &RuleView<'_>,
         orders: &Orders,
         wait: Option<u64>,
-    ) -> Option<Decision> {
+    ) -> Option<RuleDecision> {
         let RuleVerdicts { rule, now, .. } = view.verdicts;
         let suspects = view.suspects();
-        let mut decision = Decision::default();
+        let mut decision = RuleDecision::default();
         let is_stale = !self.is_synced || self.wait != wait;
         if is_stale {
             decision.ended = self.sync(view, orders, &suspects);
@@ -224,7 +224,12 @@ impl BalancerWatch {
 
     /// Plans each group. A monitor that does not lead only works out what its leader presumably
     /// decides.
-    fn plan(&mut self, view: &RuleView<'_>, leads: bool, decision: &mut Decision) -> RuleTargets {
+    fn plan(
+        &mut self,
+        view: &RuleView<'_>,
+        leads: bool,
+        decision: &mut RuleDecision,
+    ) -> RuleTargets {
         let (rule, now) = (view.verdicts.rule, view.verdicts.now);
         let mut targets = RuleTargets {
             fleet: Some(view.verdicts.overview.fleet.clone()),

@@ -14,7 +14,7 @@ use crate::{
     Action, Orders, ReportedState,
     decision::{
         announcements::RuleVerdicts,
-        limits::Decision,
+        limits::RuleDecision,
         selection::{Candidate, Candidates, Selection},
     },
 };
@@ -46,7 +46,7 @@ impl CommandWatch {
         view: &RuleView<'_>,
         orders: &Orders,
         wait: Option<u64>,
-    ) -> Option<Decision> {
+    ) -> Option<RuleDecision> {
         let RuleVerdicts {
             rule,
             overview,

@@ -16,8 +16,8 @@ use heartprobe_time::Moment;
 
 use super::{balancer::BalancerWatch, commands::CommandWatch, view::RuleView};
 use crate::{
-    Action, ActionEvent, ActionRule, Coverage, Orders,
-    decision::{announcements::RuleVerdicts, limits::Decision, observation::Observation},
+    Action, ActionEvent, ActionRule, Orders, RuleCoverage,
+    decision::{announcements::RuleVerdicts, limits::RuleDecision, observation::Observation},
     history::recorder::RuleRecorder,
     kinds::rule_targets::RuleTargets,
 };
@@ -33,7 +33,7 @@ pub struct VerdictWatch {
     decider: Decider,
     fleet: Arc<Fleet>,
     /// `None` if the rule has changed.
-    coverage: Option<Coverage>,
+    coverage: Option<RuleCoverage>,
     /// The groups that have reached `at_most`, each with whether none of its hosts is up.
     full: BTreeMap<Arc<str>, bool>,
     /// How many subjects are skipped because of `at_most` and `per_minute`.
@@ -144,7 +144,7 @@ impl VerdictWatch {
         orders: &Orders,
         wait: Option<u64>,
         observation: &Observation,
-    ) -> Option<Decision> {
+    ) -> Option<RuleDecision> {
         let RuleVerdicts { rule, overview, .. } = verdicts;
         if !Arc::ptr_eq(&self.fleet, &overview.fleet) {
             (self.fleet, self.coverage) = (overview.fleet.clone(), None);
@@ -154,7 +154,7 @@ impl VerdictWatch {
                 Decider::Balancer(watch) => watch.reconsider(),
                 Decider::Command(watch) => watch.reconsider(),
             }
-            Coverage::of(rule, &self.fleet)
+            RuleCoverage::of(rule, &self.fleet)
         });
         let view = RuleView::new(verdicts, coverage, observation);
         let decision = match &mut self.decider {
@@ -203,7 +203,7 @@ impl VerdictWatch {
             if watch.targets.overrun.contains(&subject.target().group))
     }
 
-    fn effects_of(&self, rule: &ActionRule, decision: &Decision) -> RuleEffects {
+    fn effects_of(&self, rule: &ActionRule, decision: &RuleDecision) -> RuleEffects {
         let active = self.active().iter().map(|subject| {
             let limit = self.is_listed(rule, subject).then_some(RuleLimit::AtMost);
             (subject.clone(), limit)
@@ -257,8 +257,8 @@ impl VerdictWatch {
 /// Logs when a group reaches `at_most`, and when it is within the limit again.
 fn warn_of_limit(
     rule: &ActionRule,
-    coverage: &Coverage,
-    decision: &Decision,
+    coverage: &RuleCoverage,
+    decision: &RuleDecision,
     full: &mut BTreeMap<Arc<str>, bool>,
 ) {
     let (name, at_most) = (&rule.name, rule.limits.at_most);
@@ -291,7 +291,7 @@ fn warn_of_limit(
 }
 
 /// Returns a sentence for each limit that holds an action back.
-fn limit_notes(rule: &ActionRule, decision: &Decision) -> Vec<String> {
+fn limit_notes(rule: &ActionRule, decision: &RuleDecision) -> Vec<String> {
     const MAX_NAMED: usize = 3;
     let (limits, name) = (rule.limits, &rule.name);
     let noun = if rule.is_about_services() {

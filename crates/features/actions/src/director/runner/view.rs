@@ -12,7 +12,7 @@ use heartprobe_verdicts::verdict::State;
 use probe_common::index::{ServiceIndex, TargetIndex};
 
 use crate::{
-    Coverage, ReportedState,
+    ReportedState, RuleCoverage,
     decision::{announcements::RuleVerdicts, observation::Observation},
 };
 
@@ -66,7 +66,7 @@ pub struct RuleReading {
 
 pub struct RuleView<'a> {
     pub verdicts: RuleVerdicts<'a>,
-    pub coverage: &'a Coverage,
+    pub coverage: &'a RuleCoverage,
     observation: &'a Observation,
     /// In ascending order. Empty unless the rule acts on loss.
     lossy: Vec<TargetIndex>,
@@ -76,7 +76,7 @@ pub struct RuleView<'a> {
 impl<'a> RuleView<'a> {
     pub fn new(
         verdicts: RuleVerdicts<'a>,
-        coverage: &'a Coverage,
+        coverage: &'a RuleCoverage,
         observation: &'a Observation,
     ) -> Self {
         let RuleVerdicts { rule, overview, .. } = verdicts;

@@ -18,7 +18,7 @@ use crate::{
         thresholds::{
             GROUP_GATHER, MAX_NAMES, MAX_SKEW, MAX_SUCCESSORS, MAX_VERDICT_WAIT, NONE_UP,
         },
-        values::{Clock, OpenIncident, Subject},
+        values::{Clock, MemberId, OpenIncident},
     },
 };
 
@@ -271,8 +271,8 @@ fn reported_by<'a>(
         .collect();
     let affected = open.members.iter().filter(|(_, member)| member.is_affected);
     let groups = affected.filter_map(|(subject, _)| match subject {
-        Subject::Host(host) => facts.census.group_of(*host),
-        Subject::Key(key) => {
+        MemberId::Host(host) => facts.census.group_of(*host),
+        MemberId::Key(key) => {
             let group = facts.inventory.records.0.get(key)?.group;
             Some(facts.groups.short.get(&group)?.domain)
         }

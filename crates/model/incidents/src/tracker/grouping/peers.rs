@@ -11,7 +11,7 @@ use crate::{
     Headline, HostCondition, IncidentKind, SharedMembers,
     tracker::{
         due::{facts::Facts, waiting::Need},
-        values::{OpenIncident, Subject, sort},
+        values::{MemberId, OpenIncident, sort},
     },
 };
 
@@ -79,7 +79,7 @@ pub fn missing_members(
             );
             missing.replaced.extend(
                 open.is_some_and(|open| {
-                    open.members.contains_key(&Subject::Key(key))
+                    open.members.contains_key(&MemberId::Key(key))
                         && hosts.iter().any(|&host| {
                             open.member(host).is_some() || missing.listed.contains(&host)
                         })
@@ -97,7 +97,7 @@ pub fn missing_members(
         missing.listed.retain(|&host| open.member(host).is_none());
         missing
             .unlisted
-            .retain(|&key| !open.members.contains_key(&Subject::Key(key)));
+            .retain(|&key| !open.members.contains_key(&MemberId::Key(key)));
         let twins = possible_twins(facts, open, &missing);
         // Rules select by group, and a twin may be another host after all.
         let mut groups = missing.sources.iter().flat_map(|theirs| &theirs.groups);
@@ -107,7 +107,7 @@ pub fn missing_members(
             .truncate(missing.unlisted.len().saturating_sub(twins));
         let unnamed = open
             .members
-            .range(Subject::Key(0)..)
+            .range(MemberId::Key(0)..)
             .filter(|(_, member)| member.is_affected && !named.contains(&member.key));
         missing.replaced.extend(
             unnamed

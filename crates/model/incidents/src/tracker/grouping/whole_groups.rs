@@ -19,8 +19,8 @@ use crate::{
         },
         thresholds::NONE_UP,
         values::{
-            Clock, Decision, Downtime, OpenIncident, Recipient, SEVERAL_GROUPS, ShortGroup,
-            Subject, Topic,
+            Clock, Decision, Downtime, MemberId, OpenIncident, Recipient, SEVERAL_GROUPS,
+            ShortGroup, Topic,
         },
     },
 };
@@ -181,7 +181,7 @@ pub fn place(facts: &Facts<'_>, mut decision: Decision, has_room: bool) -> (Plac
         decision
             .groups
             .iter()
-            .any(|group| open.members.contains_key(&Subject::Key(group.key)))
+            .any(|group| open.members.contains_key(&MemberId::Key(group.key)))
     };
     let mut draft = headline(facts, &decision.groups, has_room);
     draft.absorbs = earlier

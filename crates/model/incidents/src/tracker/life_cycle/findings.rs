@@ -13,7 +13,7 @@ use super::{ledger::Ledger, recovery};
 use crate::{
     Finding, Headline, IncidentKind, IncidentScope, Severity,
     text::number,
-    tracker::values::{Changes, Clock, OpenIncident, Status, Step, Subject},
+    tracker::values::{Changes, Clock, MemberId, OpenIncident, Status, Step},
 };
 
 /// A fault on this many hosts has a common cause.
@@ -380,7 +380,7 @@ impl<'b> Intake<'_, 'b> {
         for finding in findings {
             let key = key(finding.kind, &finding.id);
             self.waiting.remove(&key);
-            let is_new = open.add(Subject::Key(key), key, clock);
+            let is_new = open.add(MemberId::Key(key), key, clock);
             let labels = finding
                 .labels
                 .iter()

@@ -15,7 +15,7 @@ use crate::{
             groups::{self, Groups, Shortage},
             shortages,
         },
-        values::{SEVERAL_GROUPS, Status, Step, Subject},
+        values::{MemberId, SEVERAL_GROUPS, Status, Step},
     },
 };
 
@@ -34,7 +34,7 @@ pub fn follow_peers(groups: &Groups, step: &Step<'_>, ledger: &mut Ledger) {
 fn add_named(groups: &Groups, step: &Step<'_>, ledger: &mut Ledger, at: usize) {
     let open = &mut ledger.open[at];
     let mut new = named(groups, step, open.headline(), open.is_new);
-    new.retain(|shortage| !open.members.contains_key(&Subject::Key(shortage.key)));
+    new.retain(|shortage| !open.members.contains_key(&MemberId::Key(shortage.key)));
     if !new.is_empty() {
         for theirs in step.view.members_elsewhere(&open.headline().id) {
             open.edit().note_labels(None, theirs.values.iter());

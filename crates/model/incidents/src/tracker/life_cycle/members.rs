@@ -14,7 +14,7 @@ use crate::{
         due::waiting::Waiting,
         grouping::{evidence::Background, peers::Missing},
         inventory::{Returns, change::FleetChange},
-        values::{Claim, Clock, Decision, OpenIncident, REFERENCES, Step, Subject},
+        values::{Claim, Clock, Decision, MemberId, OpenIncident, REFERENCES, Step},
     },
 };
 
@@ -56,7 +56,7 @@ pub fn join(
         };
         for (host, claim) in open.among(hosts) {
             if claim.is_leaving() || is_replaced {
-                hand_over(open, Subject::Host(host), successor);
+                hand_over(open, MemberId::Host(host), successor);
             }
         }
     }
@@ -84,7 +84,7 @@ pub fn complete(
     for (key, host) in &decision.removed {
         let labels = host.labels.iter().map(|(name, value)| (&**name, &**value));
         if total.is_none_or(|total| open.members.len() < total) {
-            open.add(Subject::Key(*key), *key, clock);
+            open.add(MemberId::Key(*key), *key, clock);
         }
         open.edit().note_labels(Some(&host.id.group), labels);
         open.edit().name_member(|| host.id.clone());
@@ -94,10 +94,10 @@ pub fn complete(
 /// Adds the members that only other monitors list.
 pub fn add_unlisted(open: &mut OpenIncident, missing: &Missing, clock: Clock) {
     for &key in &missing.replaced {
-        open.members.remove(&Subject::Key(key));
+        open.members.remove(&MemberId::Key(key));
     }
     for &key in &missing.unlisted {
-        open.add(Subject::Key(key), key, clock);
+        open.add(MemberId::Key(key), key, clock);
     }
     for theirs in &missing.sources {
         open.edit().groups.extend(theirs.groups.iter().cloned());
@@ -115,10 +115,10 @@ pub fn add_groups<'a>(
     let successor = open.headline().clone();
     for (name, labels) in groups {
         let (key, labels) = (Group::key(name), labels.iter().chain(&successor.labels));
-        open.add(Subject::Key(key), key, ledger.clock);
+        open.add(MemberId::Key(key), key, ledger.clock);
         open.edit()
             .note_labels(Some(name), labels.map(|(name, value)| (&**name, &**value)));
-        added.push(Subject::Key(key));
+        added.push(MemberId::Key(key));
     }
     for earlier in (0..at).take_while(|_| !added.is_empty()) {
         let open = &mut ledger.open[earlier];
@@ -141,7 +141,7 @@ pub fn add_restarts(step: &Step<'_>, open: &mut OpenIncident, hosts: &[TargetInd
     open.wave.last_arrival = Some(clock);
     for target in hosts.iter().filter_map(|&host| fleet.target(host)) {
         let key = fleet.key_of(target);
-        open.edit().repeats += u32::from(open.add(Subject::Key(key), key, clock));
+        open.edit().repeats += u32::from(open.add(MemberId::Key(key), key, clock));
         open.edit().repeated = step.time;
         open.note_target(fleet, target);
     }
@@ -176,7 +176,7 @@ pub fn claims(
             let successor = ledger.open[other].incident.clone();
             hand_over(
                 &mut ledger.open[at],
-                Subject::Host(host),
+                MemberId::Host(host),
                 &successor.headline,
             );
         }
@@ -185,7 +185,7 @@ pub fn claims(
 }
 
 /// Removes a member that now belongs to `successor`.
-pub fn hand_over(open: &mut OpenIncident, subject: Subject, successor: &Headline) {
+pub fn hand_over(open: &mut OpenIncident, subject: MemberId, successor: &Headline) {
     let member = open.members.remove(&subject);
     open.is_changed = true;
     // A host that came back from routine work and fails later has nothing to do with it.
@@ -206,7 +206,7 @@ pub fn release(ledger: &mut Ledger, covered: &[TargetIndex]) {
         for open in &mut ledger.open {
             for (host, claim) in open.among(covered) {
                 if claim.is_leaving() {
-                    open.members.remove(&Subject::Host(host));
+                    open.members.remove(&MemberId::Host(host));
                     open.is_changed = true;
                 }
             }
@@ -250,12 +250,12 @@ fn renumber(
         return;
     }
     open.shared = None;
-    let stays = |subject| matches!(subject, Subject::Host(host) if follow(host) == Some(host));
+    let stays = |subject| matches!(subject, MemberId::Host(host) if follow(host) == Some(host));
     let moved = open.members.extract_if(.., |&subject, _| !stays(subject));
     for (subject, mut member) in moved.collect::<Vec<_>>() {
         let kept = match subject {
-            Subject::Host(host) => follow(host),
-            Subject::Key(_) => None,
+            MemberId::Host(host) => follow(host),
+            MemberId::Key(_) => None,
         };
         let found = kept.map_or_else(|| find(member.key), |_| None);
         if let Some(target) = found.and_then(|host| fleet.target(host))
@@ -271,7 +271,7 @@ fn renumber(
         }
         let subject = kept
             .or(found)
-            .map_or(Subject::Key(member.key), Subject::Host);
+            .map_or(MemberId::Key(member.key), MemberId::Host);
         open.members.insert(subject, member);
     }
 }

@@ -15,13 +15,13 @@ use crate::{
     tracker::{
         clocks::Clocks,
         due::waiting::Waiting,
-        values::{Clock, OpenIncident, Status, Step, Subject},
+        values::{Clock, MemberId, OpenIncident, Status, Step},
     },
 };
 
 /// The key of the only member of a path's incident.
 pub const KEY: u64 = 0;
-const PATH: Subject = Subject::Key(KEY);
+const PATH: MemberId = MemberId::Key(KEY);
 
 /// A lossy path explains hosts at its ends that lose up to this many times as much, because the
 /// monitor's pings take only one of its routes.

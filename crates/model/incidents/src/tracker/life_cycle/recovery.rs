@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use probe_common::index::TargetIndex;
 
-use crate::tracker::values::{Claim, Clock, Member, OpenIncident, Status, Subject};
+use crate::tracker::values::{Claim, Clock, Member, MemberId, OpenIncident, Status};
 
 /// Applies the status of each member at `time`. Members leave when they have been well for
 /// `linger`. Returns the hosts whose claim has changed.
@@ -12,14 +12,14 @@ pub fn refresh(
     open: &mut OpenIncident,
     (clock, time): (Clock, u64),
     linger: Duration,
-    mut status: impl FnMut(Subject, &Member) -> Status,
+    mut status: impl FnMut(MemberId, &Member) -> Status,
 ) -> Vec<TargetIndex> {
     let (mut touched, mut withdrawn, mut has_recovery) = (Vec::new(), 0, false);
     let (mut next_expiry, mut is_changed) = (None::<Clock>, false);
     open.members.retain(|&subject, member| {
         let (status, before) = (status(subject, member), *member);
         // A host that fails after `linger` has not relapsed, even if no step came in between.
-        if let (Subject::Host(host), Status::Failing) = (subject, status)
+        if let (MemberId::Host(host), Status::Failing) = (subject, status)
             && !member.is_affected
             && member
                 .well_since
@@ -48,7 +48,7 @@ pub fn refresh(
             withdrawn += u32::from(status == Status::Withdrawn);
             has_recovery |= status != Status::Withdrawn;
         }
-        if let Subject::Host(host) = subject
+        if let MemberId::Host(host) = subject
             && member.claim != before.claim
         {
             touched.push(host);

@@ -19,7 +19,7 @@ use crate::{
             BACKOFF_QUIET, MAX_GATHER, MAX_NAMES, MAX_SUCCESSORS, MAX_TRACED, MEASURED_PER_SECOND,
             TRACE_TIME,
         },
-        values::{Claim, Clock, OpenIncident, Status, Step, Subject, Topic, class_of, has},
+        values::{Claim, Clock, MemberId, OpenIncident, Status, Step, Topic, class_of, has},
     },
 };
 
@@ -90,7 +90,7 @@ fn update_members(
     let services = std::mem::take(&mut open.services);
     let (mut elsewhere, mut has_doubts) = (None, false);
     let touched = recovery::refresh(open, now, step.settings.resolve_after, |subject, member| {
-        let Subject::Host(host) = subject else {
+        let MemberId::Host(host) = subject else {
             let peers = elsewhere.get_or_insert_with(|| PeerStatus::new(step, &headline.id));
             return peers
                 .of(member, known.inventory.records.0.contains_key(&member.key))
@@ -177,7 +177,7 @@ fn mark_leaving(
 /// Sets the claim on these hosts, and returns them.
 fn set_claims(open: &mut OpenIncident, hosts: Vec<TargetIndex>, claim: Claim) -> Vec<TargetIndex> {
     for &host in &hosts {
-        (open.members.entry(Subject::Host(host))).and_modify(|member| member.claim = claim);
+        (open.members.entry(MemberId::Host(host))).and_modify(|member| member.claim = claim);
     }
     hosts
 }
@@ -232,7 +232,7 @@ fn review_services(clocks: &Clocks, step: &Step<'_>, open: &mut OpenIncident, cl
     let mut before = std::mem::take(&mut open.services);
     for (&subject, member) in &open.members {
         let mut named = before.remove(&member.key).unwrap_or_default();
-        if let Subject::Host(host) = subject
+        if let MemberId::Host(host) = subject
             && let Some(state) = clocks.get(host)
         {
             let doubted = named

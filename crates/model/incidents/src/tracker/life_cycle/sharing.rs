@@ -10,7 +10,7 @@ use crate::{
     tracker::{
         clocks::known::KnownHosts,
         grouping::peers::ELASTIC_HOSTS,
-        values::{Member, OpenIncident, SEVERAL_GROUPS, Status, Step, Subject},
+        values::{Member, MemberId, OpenIncident, SEVERAL_GROUPS, Status, Step},
     },
 };
 
@@ -121,7 +121,7 @@ fn members_to_share(known: KnownHosts<'_>, open: &OpenIncident) -> SharedMembers
     if open.has_several_groups() {
         groups.retain(|name| {
             open.members
-                .get(&Subject::Key(Group::key(name)))
+                .get(&MemberId::Key(Group::key(name)))
                 .is_some_and(|member| member.is_affected)
         });
         // An empty set would say that the names did not fit.

@@ -22,7 +22,7 @@ const MIN_GROWTH: u32 = 10;
 
 /// What can be a member of an incident.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Subject {
+pub enum MemberId {
     Host(TargetIndex),
     /// By its key: a job, a path, a group, a host that the fleet lacks, or one that has restarted.
     Key(u64),
@@ -103,7 +103,7 @@ pub struct Wave {
 #[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub struct OpenIncident {
     pub incident: Arc<Incident>,
-    pub members: BTreeMap<Subject, Member>,
+    pub members: BTreeMap<MemberId, Member>,
     /// For the kind `zombie`, the services that the page has named, by the key of their host.
     pub services: BTreeMap<u64, Vec<String>>,
     pub wave: Wave,
@@ -148,7 +148,7 @@ impl OpenIncident {
         }
     }
 
-    pub fn restore(incident: Incident, members: BTreeMap<Subject, Member>) -> Self {
+    pub fn restore(incident: Incident, members: BTreeMap<MemberId, Member>) -> Self {
         let headline = &incident.headline;
         Self {
             members,
@@ -196,8 +196,8 @@ impl OpenIncident {
         self.members
             .iter()
             .map_while(|(subject, member)| match subject {
-                Subject::Host(host) => Some((*host, member)),
-                Subject::Key(_) => None,
+                MemberId::Host(host) => Some((*host, member)),
+                MemberId::Key(_) => None,
             })
     }
 
@@ -209,7 +209,7 @@ impl OpenIncident {
     }
 
     pub fn member(&self, host: TargetIndex) -> Option<&Member> {
-        self.members.get(&Subject::Host(host))
+        self.members.get(&MemberId::Host(host))
     }
 
     /// Returns whether any of these sorted hosts is a member.
@@ -271,7 +271,7 @@ impl OpenIncident {
     }
 
     /// Adds a failing member. Returns whether it is new.
-    pub fn add(&mut self, subject: Subject, key: u64, clock: Clock) -> bool {
+    pub fn add(&mut self, subject: MemberId, key: u64, clock: Clock) -> bool {
         self.is_changed = true;
         self.review_at(clock);
         let before = self.members.insert(subject, Member::new(key, true));
@@ -280,8 +280,8 @@ impl OpenIncident {
 
     pub fn add_host(&mut self, fleet: &Fleet, host: TargetIndex, is_zombie: bool, clock: Clock) {
         if let Some(target) = fleet.target(host) {
-            self.add(Subject::Host(host), fleet.key_of(target), clock);
-            (self.members.entry(Subject::Host(host)))
+            self.add(MemberId::Host(host), fleet.key_of(target), clock);
+            (self.members.entry(MemberId::Host(host)))
                 .and_modify(|member| member.is_zombie = is_zombie);
             self.note_target(fleet, target);
         }
