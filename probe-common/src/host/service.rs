@@ -1,14 +1,9 @@
 //! A service gets no pongs. Its [`HostCheck`] holds what the daemon lets eBPF do with its beats.
-//!
-//! | field | of a service |
-//! | --- | --- |
-//! | refused | the fingerprint of its sender's key; 0: not known |
-//! | expected, other | the timeout and the interval of its [`AckPermit`]; timeout 0: no permit |
 
 use core::sync::atomic::Ordering::Relaxed;
 
 use super::HostCheck;
-use crate::siphash::Key;
+use crate::{siphash::Key, word::AtomicU32};
 
 /// Lets eBPF acknowledge the routine beats of a service that come from its host's address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,34 +14,52 @@ pub struct AckPermit {
     pub timeout: u32,
 }
 
+/// The words of a check, by what they mean for a service.
+struct ServiceCheckWords<'a> {
+    /// The fingerprint of its sender's key; 0: not known.
+    key: &'a AtomicU32,
+    /// Its [`AckPermit`]. A timeout of 0 means that it has none.
+    ack_interval: &'a AtomicU32,
+    ack_timeout: &'a AtomicU32,
+}
+
 impl HostCheck {
+    #[inline(always)]
+    const fn service(&self) -> ServiceCheckWords<'_> {
+        ServiceCheckWords {
+            key: &self.refused,
+            ack_interval: &self.other,
+            ack_timeout: &self.expected,
+        }
+    }
+
     /// Sets the [fingerprint](Key::fingerprint) of the only key whose beats eBPF may count.
     pub fn set_beat_key(&self, fingerprint: Option<u32>) {
-        self.refused.store(fingerprint.unwrap_or(0), Relaxed);
+        self.service().key.store(fingerprint.unwrap_or(0), Relaxed);
     }
 
     /// Returns whether [`Self::set_beat_key`] admits this key.
     #[inline(always)]
     pub fn admits_beats_by(&self, key: &Key) -> bool {
-        let admitted = self.refused.load(Relaxed);
+        let admitted = self.service().key.load(Relaxed);
         admitted == 0 || admitted == key.fingerprint()
     }
 
     /// Grants or withdraws the permit. Only the daemon may call it.
     pub fn set_ack_permit(&self, permit: Option<AckPermit>) {
         if let Some(AckPermit { interval, .. }) = permit {
-            self.other.store(interval, Relaxed);
+            self.service().ack_interval.store(interval, Relaxed);
         }
         let timeout = permit.map_or(0, |permit| permit.timeout);
-        self.expected.store(timeout, Relaxed);
+        self.service().ack_timeout.store(timeout, Relaxed);
     }
 
     /// Returns the permit, if there is one.
     #[inline(always)]
     pub fn ack_permit(&self) -> Option<AckPermit> {
-        let timeout = self.expected.load(Relaxed);
+        let timeout = self.service().ack_timeout.load(Relaxed);
         (timeout != 0).then_some(AckPermit {
-            interval: self.other.load(Relaxed),
+            interval: self.service().ack_interval.load(Relaxed),
             timeout,
         })
     }

@@ -1,14 +1,5 @@
-//! A service's row: the same cache line, in which the receiver writes beats.
-//!
-//! | field | of a target | of a service |
-//! |---|---|---|
-//! | address | where it is | the identities of host and service |
-//! | pong | sequence and round-trip time of the newest pong | sequence of the newest beat, and the session timeout that it asks for |
-//! | answered | which pings were answered | which beats were received |
-//! | late | which were late | when the newest beat arrived |
-//! | sent | sequence of the last ping | epoch of the sender whose session is open; 0 = none is |
-//! | received | pings answered | beats counted |
-//! | route, port | next hop, ingress and round; its port | the sender's time of the newest beat |
+//! A service's row: the same cache line, in which the receiver writes beats. `ServiceWords` says
+//! what its words mean.
 //!
 //! The receiver only accepts beats of the open session. Only the daemon opens and closes sessions,
 //! so the kernel needs no memory of earlier senders.
@@ -19,7 +10,11 @@
 use core::sync::atomic::Ordering::{Relaxed, Release};
 
 use super::{Row, WINDOW, bit};
-use crate::{beat::BeatFate, wire::Message, word::load_acquire};
+use crate::{
+    beat::BeatFate,
+    wire::Message,
+    word::{AtomicU16, AtomicU32, AtomicU64, load_acquire},
+};
 
 /// A sender's time is kept in units of 2^8 ns: so its 48 bits last for over two years.
 const TIME_SHIFT: u32 = 8;
@@ -56,12 +51,42 @@ pub const fn is_later(time: u64, than: u64) -> bool {
     (time.wrapping_sub(than) << (u64::BITS - TIME_BITS)).cast_signed() > 0
 }
 
+/// The words of a row that mean something else for a service than for a target.
+struct ServiceWords<'a> {
+    /// `{seq: 32, session_timeout_ms: 32}` of the newest beat.
+    newest: &'a AtomicU64,
+    /// Bit `seq % 64` is set when beat `seq` was received.
+    window: &'a AtomicU64,
+    /// When the newest beat arrived.
+    arrival: &'a AtomicU64,
+    /// The epoch of the sender whose session is open; 0: none is.
+    epoch: &'a AtomicU32,
+    /// How many beats were counted.
+    beats: &'a AtomicU32,
+    /// The [`sender_time`] of the newest beat.
+    time_high: &'a AtomicU32,
+    time_low: &'a AtomicU16,
+}
+
 impl Row {
+    #[inline(always)]
+    const fn service(&self) -> ServiceWords<'_> {
+        ServiceWords {
+            newest: &self.pong,
+            window: &self.answered,
+            arrival: &self.late,
+            epoch: &self.sent,
+            beats: &self.received,
+            time_high: &self.route,
+            time_low: &self.port,
+        }
+    }
+
     /// Assigns the row to a new service with these host and service identities.
     pub fn assign_service(&self, identity: [u64; 2]) {
         self.clear();
         self.set_identity(identity);
-        self.route.store(0, Relaxed);
+        self.service().time_high.store(0, Relaxed);
     }
 
     /// Changes the identity that the service's beats must carry. The counters stay.
@@ -78,7 +103,7 @@ impl Row {
     /// Returns the epoch of the sender whose session is open; 0: none is.
     #[inline(always)]
     pub fn session(&self) -> u32 {
-        load_acquire(&self.sent)
+        load_acquire(self.service().epoch)
     }
 
     /// Returns whether a beat asks for another session timeout than the newest one before it.
@@ -102,17 +127,17 @@ impl Row {
     /// Opens a session. `earlier` is the window of the beats before this one.
     fn start_session(&self, beat: &Message, now: u64, earlier: u64) {
         self.close_session();
-        self.answered.store(earlier, Relaxed);
+        self.service().window.store(earlier, Relaxed);
         self.set_newest_beat(beat, now);
-        self.answered.fetch_or(bit(beat.seq), Relaxed);
-        self.received.fetch_add(1, Relaxed);
+        self.service().window.fetch_or(bit(beat.seq), Relaxed);
+        self.service().beats.fetch_add(1, Relaxed);
         // Pairs with `session`: a receiver that sees the epoch must also see the new window.
-        self.sent.store(beat.epoch, Release);
+        self.service().epoch.store(beat.epoch, Release);
     }
 
     /// Ends the session: the next beat is judged by the daemon, which alone may call this.
     pub fn close_session(&self) {
-        self.sent.store(0, Relaxed);
+        self.service().epoch.store(0, Relaxed);
     }
 
     /// Records a beat of the open session that arrived at `now` (ns).
@@ -127,15 +152,15 @@ impl Row {
             } else {
                 ((1 << ahead) - 1_u64).rotate_left(newest.wrapping_add(1) % WINDOW)
             };
-            self.answered.fetch_and(!passed, Relaxed);
-            self.answered.fetch_or(bit(beat.seq), Relaxed);
+            self.service().window.fetch_and(!passed, Relaxed);
+            self.service().window.fetch_or(bit(beat.seq), Relaxed);
             self.set_newest_beat(beat, now);
         } else if ahead.unsigned_abs() >= WINDOW {
             return BeatFate::Stale;
-        } else if self.answered.fetch_or(bit(beat.seq), Relaxed) & bit(beat.seq) != 0 {
+        } else if self.service().window.fetch_or(bit(beat.seq), Relaxed) & bit(beat.seq) != 0 {
             return BeatFate::Duplicate;
         }
-        self.received.fetch_add(1, Relaxed);
+        self.service().beats.fetch_add(1, Relaxed);
         BeatFate::Ok
     }
 
@@ -151,10 +176,11 @@ impl Row {
     pub fn newest_beat(&self) -> NewestBeat {
         let (seq, session) = self.pong();
         NewestBeat {
-            at: self.late.load(Relaxed),
+            at: self.service().arrival.load(Relaxed),
             seq,
             session,
-            time: (self.route.load(Relaxed) as u64) << 16 | self.port.load(Relaxed) as u64,
+            time: (self.service().time_high.load(Relaxed) as u64) << 16
+                | self.service().time_low.load(Relaxed) as u64,
         }
     }
 
@@ -164,20 +190,20 @@ impl Row {
         let known = newest.wrapping_sub(first).saturating_add(1).min(WINDOW);
         let asked = u64::MAX >> (WINDOW - known);
         let oldest = newest.wrapping_sub(known).wrapping_add(1);
-        (asked.rotate_left(oldest % WINDOW) & !self.answered.load(Relaxed)).count_ones()
+        (asked.rotate_left(oldest % WINDOW) & !self.service().window.load(Relaxed)).count_ones()
     }
 
     /// Stores the newest beat.
     #[inline(always)]
     fn set_newest_beat(&self, beat: &Message, now: u64) {
         let newest = (beat.seq as u64) << 32 | beat.session as u64;
-        self.pong.store(newest, Relaxed);
-        self.late.store(now, Relaxed);
+        self.service().newest.store(newest, Relaxed);
+        self.service().arrival.store(now, Relaxed);
         self.health.store(beat.health, Relaxed);
         self.boot.store(beat.boot, Relaxed);
         let time = sender_time(beat.time);
-        self.route.store((time >> 16) as u32, Relaxed);
-        self.port.store(time as u16, Relaxed);
+        self.service().time_high.store((time >> 16) as u32, Relaxed);
+        self.service().time_low.store(time as u16, Relaxed);
     }
 }
 
