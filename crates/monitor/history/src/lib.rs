@@ -40,7 +40,10 @@ use std::{
     path::{Path, PathBuf},
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+        atomic::{
+            AtomicBool, AtomicU64,
+            Ordering::{Acquire, Relaxed},
+        },
     },
 };
 
@@ -88,6 +91,8 @@ pub struct HistoryBoard {
     clock: HistoryClock,
     /// Whether this run has recorded its start, and the disk has not failed since.
     has_begun: AtomicBool,
+    /// Whether the recorder has yet to make its first attempt at that.
+    is_starting: AtomicBool,
     /// When the last run stopped recording, ms since the Unix epoch; 0 if there was none.
     last_run_end: AtomicU64,
     /// The wall-clock time for which copies from other monitors replace this monitor's own record.
@@ -97,6 +102,11 @@ pub struct HistoryBoard {
 }
 
 impl HistoryBoard {
+    /// Returns whether this run's first record is still to come. It follows the first fleet.
+    pub fn is_starting(&self) -> bool {
+        self.is_starting.load(Acquire)
+    }
+
     /// Returns whether events from this time on (ms since the Unix epoch) are in the order of their times: the clock has not been set
     /// back from a later one.
     pub fn is_in_order_since(&self, time: u64) -> bool {

@@ -5,7 +5,11 @@ use std::{
     convert::Infallible,
     io,
     ops::Range,
-    sync::{Arc, atomic::Ordering::Relaxed, mpsc},
+    sync::{
+        Arc,
+        atomic::Ordering::{Relaxed, Release},
+        mpsc,
+    },
     time::Duration,
 };
 
@@ -98,6 +102,7 @@ impl History {
             })?;
         }
         let board = live.extensions.board::<HistoryBoard>();
+        board.is_starting.store(true, Release);
         let recorder = Recorder {
             topic,
             unexplained: UnexplainedHosts::default(),
@@ -171,6 +176,7 @@ impl Recorder {
         let mut is_logged = false;
         while let Err(error) = self.record(&mut is_logged).await {
             self.board.has_begun.store(false, Relaxed);
+            self.board.is_starting.store(false, Release);
             let folder = self.folder.path.display();
             self.set_fault(Some(format!("cannot record events in {folder}: {error}")));
             if !std::mem::replace(&mut is_logged, true) {
@@ -219,6 +225,7 @@ impl Recorder {
         }
         self.are_new_recorded = true;
         self.board.has_begun.store(true, Relaxed);
+        self.board.is_starting.store(false, Release);
         loop {
             let now = self.setting.now();
             // A new file restates the current verdicts, so older events must not follow in it.

@@ -35,13 +35,15 @@ use axum::{
     response::{IntoResponse, Response},
     routing::get,
 };
+use heartprobe_history::HistoryBoard;
 pub use heartprobe_http::problem::{Problem, as_problem};
+use heartprobe_live::snapshot::Live;
 use heartprobe_os::threads;
 use serde::Serialize;
 use tokio::{
     runtime::Handle,
     sync::{Semaphore, oneshot},
-    time::timeout,
+    time::{sleep, timeout},
 };
 
 use super::{WebState, representation::represent};
@@ -51,6 +53,10 @@ const DESCRIPTION: &str = include_str!("../../../../docs/openapi.json");
 
 /// How long an answer waits for the disk: clients usually wait for 10 s.
 const DISK_TIMEOUT: Duration = Duration::from_secs(8);
+
+/// How much of that time it waits for the first record of a run, and how often it looks.
+const HISTORY_START_TIMEOUT: Duration = Duration::from_secs(3);
+const HISTORY_START_POLL: Duration = Duration::from_millis(10);
 
 /// The places for answers from the history.
 static HISTORY_READERS: Semaphore = Semaphore::const_new(2);
@@ -156,6 +162,14 @@ fn json(text: impl IntoResponse) -> Response {
     ([(header::CONTENT_TYPE, "application/json")], text).into_response()
 }
 
+/// Waits until a ready monitor has begun its history. Before that, a new one would seem to have none.
+async fn history_start(live: &Live) {
+    let board = live.extensions.board::<HistoryBoard>();
+    while board.is_starting() && live.observed.probers.is_ready() {
+        sleep(HISTORY_START_POLL).await;
+    }
+}
+
 /// Reads the history on another thread.
 pub async fn read_history<T: Send + 'static>(
     shared: &WebState,
@@ -165,7 +179,15 @@ pub async fn read_history<T: Send + 'static>(
     let Some(folder) = shared.web.history.clone() else {
         return Err(unavailable("this monitor records no events".to_owned()));
     };
-    let read = threads::run_at_low_priority(&HISTORY_READERS, move || read(&folder));
+    let read = async {
+        // A disk that hangs shows in the read.
+        let _ = timeout(
+            HISTORY_START_TIMEOUT,
+            history_start(&shared.web.exporter.live),
+        )
+        .await;
+        threads::run_at_low_priority(&HISTORY_READERS, move || read(&folder)).await
+    };
     match timeout(DISK_TIMEOUT, read).await {
         Ok(read) => read
             .flatten()
