@@ -106,7 +106,13 @@ impl<'de> Deserialize<'de> for PastEvent {
 struct RecordFrame<'a> {
     /// CRC-32 of the record.
     checksum: u32,
+    #[serde(serialize_with = "serialize_bytes")]
     record: &'a [u8],
+}
+
+/// Writes the same as a sequence of bytes does, but in one call.
+fn serialize_bytes<S: Serializer>(bytes: &[u8], to: S) -> Result<S::Ok, S::Error> {
+    to.serialize_bytes(bytes)
 }
 
 impl PastEvent {
