@@ -6,8 +6,8 @@ use heartprobe_values::egress::AddressSets;
 use probe_common::index::{ServiceIndex, TargetIndex};
 
 use super::{
-    Fleet, Service, SharedAddresses, SharedNames, TargetId, name_search::NameIndex,
-    namesakes::AmbiguousNames, numbers::Numbers, parents::ParentsOfClasses,
+    Fleet, Service, SharedAddresses, SharedNames, TargetId, host_services::ServicesByTarget,
+    name_search::NameIndex, namesakes::AmbiguousNames, numbers::Numbers, parents::ParentsOfClasses,
     unwatched_services::UnwatchedService,
 };
 
@@ -26,7 +26,7 @@ pub struct Index {
     targets: OnceLock<Numbers>,
     /// By [`Fleet::other_key`].
     other_keys: OnceLock<Numbers>,
-    services: OnceLock<Numbers>,
+    services: OnceLock<ServicesByTarget>,
     pub(super) names: NameIndex,
     pub(super) parents: ParentsOfClasses,
     pub(super) shared_names: OnceLock<Arc<SharedNames>>,
@@ -126,11 +126,11 @@ impl Fleet {
     ) -> impl Iterator<Item = (ServiceIndex, &Service)> {
         let pairs = || {
             self.services()
-                .map(|(index, service)| (service.target.0, index.0))
+                .map(|(index, service)| (service.target, index))
         };
         let services = &self.index.services;
-        let numbers = services.get_or_init(|| Numbers::new(pairs()));
-        let numbers = numbers.get(target.0).map(ServiceIndex);
+        let numbers = services.get_or_init(|| ServicesByTarget::new(pairs()));
+        let numbers = numbers.get(target).iter().copied();
         numbers.filter_map(|index| Some((index, self.service(index)?)))
     }
 }

@@ -11,6 +11,7 @@ mod chunks;
 mod detail;
 mod difference;
 mod hash;
+mod host_services;
 mod http;
 mod id;
 mod identity;
@@ -355,6 +356,7 @@ impl Fleet {
     }
 
     /// Returns a service, if there is one with this number.
+    #[inline]
     pub fn service(&self, index: ServiceIndex) -> Option<&Service> {
         self.services.get(index.get())?.as_ref()
     }

@@ -114,6 +114,7 @@ impl Fleet {
     }
 
     /// Returns the target of a service.
+    #[inline]
     pub fn host_of(&self, service: &Service) -> Option<&Target> {
         self.target(service.target)
     }
