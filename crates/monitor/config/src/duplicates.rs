@@ -94,13 +94,20 @@ fn possible_duplicates(targets: &[ConfiguredTarget]) -> Vec<u32> {
 
 /// Reports services that have the same name and host, since a beat identifies its service by these two alone.
 pub(super) fn find_services(targets: &[ConfiguredTarget], classes: &[Class], problems: &Problems) {
+    // A target with invalid settings may have no class.
+    let has_services = |target: &&ConfiguredTarget| {
+        (classes.get(target.class.get())).is_some_and(|class| !class.services.is_empty())
+    };
+    // Few targets share a host, and a map of all services would take a second for each million.
+    let (state, targets) = (RandomState::default(), targets.iter().filter(has_services));
+    let hash = |target: &ConfiguredTarget| state.hash_one(target.beat_host());
+    let mut hashes: Vec<u64> = targets.clone().map(hash).collect();
+    hashes.sort_unstable();
+    let pairs = hashes.windows(2).filter(|pair| pair[0] == pair[1]);
+    let shared: HashSet<u64> = pairs.map(|pair| pair[0]).collect();
     let mut known: HashMap<_, Place> = HashMap::default();
-    for target in targets {
-        // A target with invalid settings may have no class.
-        let Some(class) = classes.get(target.class.get()) else {
-            continue;
-        };
-        for service in class.services.iter() {
+    for target in targets.filter(|target| shared.contains(&hash(target))) {
+        for service in classes[target.class.get()].services.iter() {
             let before = known.insert((target.beat_host(), &service.name), target.place);
             if let Some(before) = before {
                 let what = format!(
