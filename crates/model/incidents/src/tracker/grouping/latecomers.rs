@@ -79,7 +79,7 @@ impl Latecomers {
             scopes::within(facts, headline, &self.hosts)
         };
         members
-            .retain(|&host| facts.known.reaches(headline, host) && belongs_to(facts, open, host));
+            .retain(|&host| belongs_to(facts, open, host) && facts.known.reaches(headline, host));
         let named: BTreeSet<_> = open
             .services
             .values()
@@ -99,7 +99,7 @@ impl Latecomers {
 }
 
 fn belongs_to(facts: &Facts<'_>, open: &OpenIncident, host: TargetIndex) -> bool {
-    let (headline, past) = (open.headline(), facts.clocks.history(host).past);
+    let headline = open.headline();
     let Some(candidate) = facts
         .waiting
         .get(host)
@@ -114,6 +114,11 @@ fn belongs_to(facts: &Facts<'_>, open: &OpenIncident, host: TargetIndex) -> bool
             .clocks
             .unannounced_services(host)
             .any(|service| service == ServiceFault::PROBE);
+    // In a mass failure, most hosts end here, before anything else of them is read.
+    if !candidate.topic.matches(headline) && !is_rejected {
+        return false;
+    }
+    let past = facts.clocks.history(host).past;
     let is_recent = facts.clock <= open.opened + verdict_window(facts, host);
     let was_missed = open.is_adopted && open.opened <= facts.watching;
     let has_one_cause =
@@ -122,7 +127,6 @@ fn belongs_to(facts: &Facts<'_>, open: &OpenIncident, host: TargetIndex) -> bool
     match candidate.need {
         Need::Elastic if candidate.topic.kind.is_outage() => false,
         _ if !facts.known.has_labels(headline, host) => false,
-        _ if !candidate.topic.matches(headline) && !is_rejected => false,
         _ if headline.pattern != Pattern::Outage => {
             headline.pattern == Pattern::NeverAnswered
                 && was_missed
