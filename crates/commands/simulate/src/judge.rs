@@ -258,13 +258,11 @@ impl Judge {
         let published = caught_up.max(from.saturating_sub(MAX_PUBLISHING_DELAY));
         let earlier = published.saturating_sub(DELAY_FACTOR * slowness.delay);
         let service_states = &scrape.service_states;
+        let has_well_services = self.services.well_hosts(fleet.hosts, service_states, from);
         let mut is_behind = false;
         for (number, &held) in (0..fleet.hosts).zip(&scrape.states) {
             let role = self.roles[number as usize];
-            if held == State::Up
-                && role == HostRole::Well
-                && self.services.are_well(number, service_states, from)
-            {
+            if held == State::Up && role == HostRole::Well && has_well_services[number as usize] {
                 continue;
             }
             if let Some(held) = self.services.delayed_state(number, service_states, from) {

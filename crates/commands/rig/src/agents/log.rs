@@ -20,20 +20,24 @@ const MIN_GAP: u64 = BEAT_INTERVAL.as_nanos() as u64 * 3 / 2;
 pub struct BeatLog {
     /// The place of each service in the order of turns, so that the sender writes sequentially.
     places: Vec<u32>,
+    /// The service at each place.
+    order: Vec<u32>,
     latest: Vec<AtomicU64>,
     gaps: Vec<[AtomicU64; 2]>,
 }
 
 impl BeatLog {
     /// Creates the log of all services, which take their turns in this order.
-    pub fn new(order: impl ExactSizeIterator<Item = u32>) -> Self {
+    pub fn new(order: impl Iterator<Item = u32>) -> Self {
+        let order: Vec<_> = order.collect();
         let services = order.len();
         let mut places = vec![0; services];
-        for (place, service) in (0..).zip(order) {
+        for (place, &service) in (0..).zip(&order) {
             places[service as usize] = place;
         }
         Self {
             places,
+            order,
             latest: (0..services).map(|_| AtomicU64::new(0)).collect(),
             gaps: (0..services).map(|_| [0, 0].map(AtomicU64::new)).collect(),
         }
@@ -53,6 +57,14 @@ impl BeatLog {
     /// Returns the time of a service's latest heartbeat; 0 before the first.
     pub fn latest(&self, service: usize) -> u64 {
         self.latest[self.places[service] as usize].load(Acquire)
+    }
+
+    /// Returns the services without a heartbeat after this time. It reads the log in order, which
+    /// is much faster than asking for each service.
+    pub fn silent_since(&self, time: u64) -> impl Iterator<Item = u32> {
+        let services = self.order.iter().zip(&self.latest);
+        services
+            .filter_map(move |(&service, latest)| (latest.load(Acquire) <= time).then_some(service))
     }
 
     /// Returns the greatest age that a service's latest heartbeat had between two times. Routine

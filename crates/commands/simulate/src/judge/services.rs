@@ -35,11 +35,21 @@ impl ServiceTruth {
         (host * self.per_host) as usize..((host + 1) * self.per_host) as usize
     }
 
-    /// Returns whether all services of a host send heartbeats at `now`, and are reported up.
-    pub fn are_well(&self, host: u32, states: &[State], now: u64) -> bool {
-        self.of(host)
-            .all(|service| states[service] == State::Up && self.noticed(service, now) < OVERDUE)
-            && self.delayed_state(host, states, now).is_none()
+    /// Returns for each of so many hosts whether all its services send heartbeats at `now`, and are
+    /// reported up.
+    pub fn well_hosts(&self, hosts: u32, states: &[State], now: u64) -> Vec<bool> {
+        let are_up = |host| {
+            states[self.of(host)]
+                .iter()
+                .all(|&state| state == State::Up)
+        };
+        let mut are_well: Vec<_> = (0..hosts).map(are_up).collect();
+        for service in self.log.silent_since(now.saturating_sub(OVERDUE)) {
+            let host = service / self.per_host;
+            are_well[host as usize] &= self.noticed(service as usize, now) < OVERDUE
+                && self.delayed_state(host, states, now).is_none();
+        }
+        are_well
     }
 
     /// Returns a reported state of a host's service that was true at no moment between two times.
