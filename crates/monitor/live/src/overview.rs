@@ -326,12 +326,6 @@ impl Overview<'_> {
         self.count(targets.map(|&index| (index, self.verdict(index))))
     }
 
-    /// Counts services by state.
-    pub fn services_by_state(&self) -> CountsByState {
-        let services = self.fleet.services();
-        self.count(services.map(|(number, service)| (service.target, self.service_verdict(number))))
-    }
-
     /// Counts verdicts by the groups of these targets.
     pub fn count(&self, verdicts: impl Iterator<Item = (TargetIndex, Verdict)>) -> CountsByState {
         let mut counts = vec![[0; State::ALL.len()]; self.fleet.groups.len()];

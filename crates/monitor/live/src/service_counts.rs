@@ -9,7 +9,7 @@ use heartprobe_fleet::{Fleet, Service};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::{check_failure::CheckFailure, verdict::State};
 
-use crate::{overview::Overview, verdicts::Verdict};
+use crate::{overview::Overview, state_counts::CountsByState, verdicts::Verdict};
 
 /// How many hosts of each group have the service of each name.
 pub(crate) type ServiceSizes = BTreeMap<(Arc<str>, u32), u64>;
@@ -75,6 +75,26 @@ impl ServiceCounts {
 }
 
 impl Overview<'_> {
+    /// Counts services by group and state.
+    pub fn services_by_state(&self) -> CountsByState {
+        let (fleet, up) = (&self.fleet, State::Up as usize);
+        let sizes = self.own.live.services_per_group.get(fleet, || {
+            let mut sizes = vec![0; fleet.groups.len()];
+            let groups = fleet
+                .services()
+                .filter_map(|(_, service)| group_of(fleet, service));
+            groups.for_each(|group| sizes[group as usize] += 1);
+            sizes
+        });
+        let others = self.services_other_than_up();
+        let mut counts = self
+            .count(others.map(|(number, service)| (service.target, self.service_verdict(number))));
+        for (counts, size) in counts.iter_mut().zip(sizes.iter()) {
+            counts[up] += size - counts.iter().sum::<u64>();
+        }
+        counts
+    }
+
     /// Returns the size of [`Self::services_by_name`], without making it.
     pub fn count_service_names(&self) -> usize {
         let fleet = &self.fleet;

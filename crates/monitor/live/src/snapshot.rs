@@ -73,6 +73,7 @@ pub struct Live {
     senders: FleetCache<Vec<u64>>,
     /// How many hosts of the whole fleet have each service.
     pub(crate) service_sizes: FleetCache<ServiceSizes>,
+    pub(crate) services_per_group: FleetCache<Vec<u64>>,
     /// Counts the whole fleet.
     pub(crate) whole_counter: StateCounter,
     /// Counts this monitor's shard.
@@ -172,6 +173,7 @@ impl Live {
             check_failures: CheckFailures::default(),
             senders: FleetCache::default(),
             service_sizes: FleetCache::default(),
+            services_per_group: FleetCache::default(),
             whole_counter: StateCounter::default(),
             own_counter: StateCounter::default(),
         }

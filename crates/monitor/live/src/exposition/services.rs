@@ -1,12 +1,16 @@
 //! Families with samples for each service, or for each name of a service.
 
-use std::io;
+use std::{io, sync::Arc, time::Duration};
 
 use heartprobe_fleet::Detail;
 use heartprobe_verdicts::verdict::State;
 use probe_common::index::ServiceIndex;
 
-use super::{SampleValue, further_labels, text::Text, up_to_target};
+use super::{
+    SampleValue, further_labels,
+    text::{self, Text},
+    up_to_target,
+};
 use crate::{overview::Overview, readings::ServiceReading, snapshot::Snapshot};
 
 /// A family with one sample for each service.
@@ -14,7 +18,7 @@ struct PerService {
     name: &'static str,
     kind: &'static str,
     help: &'static str,
-    value: fn(&ServiceReading<'_>) -> Option<SampleValue>,
+    value: fn(&ServiceValues) -> Option<SampleValue>,
 }
 
 /// Series of a service that has sent a beat.
@@ -25,60 +29,101 @@ const PER_SERVICE: [PerService; 6] = [
         name: "heartprobe_service_up",
         kind: "gauge",
         help: "Whether the service is alive: its beats arrive.",
-        value: |reading| Some(SampleValue::Number(reading.verdict.state().is_up().into())),
+        value: |values| Some(SampleValue::Number(values.state.is_up().into())),
     },
     PerService {
         name: "heartprobe_service_state",
         kind: "gauge",
         help: "The state of its session: 0 pending, 1 up, 3 critical, 4 dead, 6 unknown.",
-        value: |reading| Some(SampleValue::Number(reading.verdict.state() as u32)),
+        value: |values| Some(SampleValue::Number(values.state as u32)),
     },
     PerService {
         name: "heartprobe_service_beats_total",
         kind: "counter",
         help: "Beats received, each counted once.",
-        value: |reading| Some(SampleValue::Number(reading.beats)),
+        value: |values| Some(SampleValue::Number(values.beats)),
     },
     PerService {
         name: "heartprobe_service_beats_lost_total",
         kind: "counter",
         help: "Beats lost, found by gaps in their sequence.",
-        value: |reading| Some(SampleValue::Number(reading.lost)),
+        value: |values| Some(SampleValue::Number(values.lost)),
     },
     PerService {
         name: "heartprobe_service_restarts_total",
         kind: "counter",
         help: "How often the sender of its beats restarted.",
-        value: |reading| Some(SampleValue::Number(reading.restarts)),
+        value: |values| Some(SampleValue::Number(values.restarts)),
     },
     PerService {
         name: "heartprobe_service_beat_age_seconds",
         kind: "gauge",
         help: "How long ago the newest beat came.",
-        value: |reading| reading.beat_age().map(SampleValue::Seconds),
+        value: |values| values.beat_age.map(SampleValue::Seconds),
     },
 ];
 
+/// What all series of a service need. Reading it again for each family would miss the cache again.
+struct ServiceSamples<'a> {
+    group: u32,
+    /// The length of its target's and its own name in the text of all names.
+    names_length: u32,
+    labels: &'a [(Arc<str>, Arc<str>)],
+    values: ServiceValues,
+}
+
+struct ServiceValues {
+    state: State,
+    beats: u32,
+    lost: u32,
+    restarts: u32,
+    beat_age: Option<Duration>,
+}
+
+impl ServiceValues {
+    fn of(reading: &ServiceReading<'_>) -> Self {
+        Self {
+            state: reading.verdict.state(),
+            beats: reading.beats,
+            lost: reading.lost,
+            restarts: reading.restarts,
+            beat_age: reading.beat_age(),
+        }
+    }
+}
+
 /// Writes the series of services.
 pub(super) fn write(text: &mut Text<'_>, snapshot: &Snapshot<'_>) -> io::Result<()> {
-    let groups = &snapshot.fleet.groups;
+    let (fleet, groups) = (&snapshot.fleet, &snapshot.fleet.groups);
+    let read = |index| ServiceReading::new(snapshot, index, fleet.service(index)?);
+    // Labels of groups and hosts are mostly shared, and can be long. They are not copied.
+    let (mut names, mut services) = (Vec::new(), Vec::new());
+    for reading in shown(snapshot).into_iter().filter_map(read) {
+        let start = names.len();
+        text::target(&mut names, reading.target.label());
+        names.extend_from_slice(b"\",service=\"");
+        text::escape(&mut names, &reading.service.name);
+        services.push(ServiceSamples {
+            group: reading.group,
+            names_length: (names.len() - start) as u32,
+            labels: fleet.labels_of(reading.target),
+            values: ServiceValues::of(&reading),
+        });
+    }
     let after: Vec<_> = groups.iter().map(further_labels).collect();
-    let shown = shown(snapshot);
     for family in &PER_SERVICE {
         text.family(family.name, family.kind, family.help);
-        let before = up_to_target(family.name, groups);
-        let read = |&index| ServiceReading::new(snapshot, index, snapshot.fleet.service(index)?);
-        for reading in shown.iter().filter_map(read) {
-            let Some(value) = (family.value)(&reading) else {
+        let (before, mut rest) = (up_to_target(family.name, groups), &*names);
+        for service in &services {
+            let names;
+            (names, rest) = rest.split_at(service.names_length as usize);
+            let Some(value) = (family.value)(&service.values) else {
                 continue;
             };
-            let group = reading.group as usize;
-            text.push(&before[group]);
-            text.target(reading.target.label());
-            text.push(b"\",service=\"");
-            text.escaped(&reading.service.name);
-            text.push(&after[group]);
-            text.labels(snapshot.fleet.labels_of(reading.target));
+            text.push(&before[service.group as usize]);
+            text.push(names);
+            text.push(&after[service.group as usize]);
+            text.labels(service.labels);
             text.value(&value);
             text.end()?;
         }

@@ -74,11 +74,6 @@ impl<'a> Text<'a> {
             .extend_from_slice(digits.format(number).as_bytes());
     }
 
-    /// Adds the value of a label, escaped.
-    pub fn escaped(&mut self, value: &str) {
-        escape(&mut self.buffer, value);
-    }
-
     /// Adds the value of a `target` label, escaped.
     #[inline]
     pub fn target(&mut self, label: Label<'_>) {
@@ -179,7 +174,7 @@ pub fn label(line: &mut Vec<u8>, name: &str, value: &str) {
 }
 
 /// Appends the value of a label. Backslash, quote and line feed are escaped.
-fn escape(line: &mut Vec<u8>, value: &str) {
+pub(super) fn escape(line: &mut Vec<u8>, value: &str) {
     if !value
         .bytes()
         .any(|byte| matches!(byte, b'\\' | b'"' | b'\n'))
