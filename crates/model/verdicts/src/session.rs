@@ -341,6 +341,7 @@ impl Senders {
     }
 
     /// Returns whether a sender with this boot and time is new, and not a replay of an earlier one.
+    /// The caller must also compare it with the newest beat, unless it has remembered that.
     pub fn admit(&self, boot: u32, time: u64) -> bool {
         let mut boots = self.boots.iter().filter(|_| boot != 0);
         boots
@@ -354,11 +355,18 @@ impl Senders {
 pub struct SessionMemory {
     /// The epoch of its sender; 0: it has sent nothing yet.
     pub epoch: u32,
+    /// The rest. In the storage, its fields simply follow the epoch.
+    pub details: SessionDetails,
+}
+
+/// The part of a [`SessionMemory`] that stays empty while one sender beats without trouble.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SessionDetails {
     /// The number of its last beat that reported a failure; 0: none.
     pub failed: u32,
     /// The restart that was announced for it.
     pub restart: PlannedRestart,
-    /// This sender and those before it.
+    /// Its senders. The boot and the time of the newest beat may be only in its row.
     pub senders: Senders,
 }
 

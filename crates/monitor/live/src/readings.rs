@@ -221,11 +221,12 @@ impl<'a> ServiceReading<'a> {
 
     /// Returns the length of the restart that it has announced, counted from its last beat.
     pub fn restart_time(&self) -> Option<Duration> {
-        let (memory, beat) = (
-            self.snapshot.live.observed.sessions.memory(self.index)?,
+        let (sessions, beat) = (
+            &self.snapshot.live.observed.sessions,
             self.row.newest_beat(),
         );
-        memory
+        let details = (sessions.is_heard(self.index)).then(|| sessions.details(self.index))?;
+        details
             .restart
             .until(beat.seq)
             .0

@@ -7,26 +7,22 @@ mod beats;
 mod doubt;
 mod heard;
 mod hosts;
-mod identities;
 mod judge;
 mod kernel;
+mod known;
+mod namesakes;
 mod notes;
+mod owners;
 mod rare;
 mod session;
-mod sources;
 mod summary;
 mod sweep;
 mod timers;
 mod warnings;
 
-use std::{
-    cmp::Reverse,
-    collections::{BTreeSet, BinaryHeap},
-    net::IpAddr,
-    sync::Arc,
-};
+use std::{cmp::Reverse, collections::BinaryHeap, net::IpAddr};
 
-use heartprobe_fleet::{Fleet, Part, Service, SharedAddresses, UnknownServices, mix};
+use heartprobe_fleet::{BeatSources, Fleet, Service, UnknownServices};
 use heartprobe_rows::sessions::Sessions;
 use heartprobe_time::Moment;
 use heartprobe_verdicts::{
@@ -36,17 +32,17 @@ use heartprobe_verdicts::{
     verdict::{PingState, State},
 };
 use probe_common::{
-    address::Address,
-    index::{ClassIndex, InterfaceIndex, RowIndex, ServiceIndex, TargetIndex},
+    index::{ClassIndex, InterfaceIndex, ServiceIndex, TargetIndex},
     row::Row,
 };
 
+pub use self::owners::DirectoryChange;
 pub(crate) use self::summary::Summary;
 use self::{
     hosts::ServiceHosts,
-    identities::IdentityIndex,
+    known::KnownServices,
+    owners::BeatOwners,
     session::ServiceSession,
-    sources::SourceIndex,
     sweep::{Expectation, Sweep},
     warnings::{BeatWarning, BeatWarnings},
 };
@@ -55,28 +51,11 @@ use crate::{context::Context, report::Report};
 /// How many beats in a row must be late before the log says so.
 const LATE_BEATS: u8 = 3;
 
-/// A change of the directory by which the kernel finds services.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DirectoryChange {
-    /// Beats with this identity belong to this row.
-    Insert([u64; 2], RowIndex),
-    /// Beats with this identity belong to no service.
-    Remove([u64; 2]),
-}
-
 /// The heartbeats and sessions of all services of the fleet.
 #[derive(Default)]
 pub(super) struct Heartbeats {
-    known: Vec<Option<ServiceSession>>,
-    /// By configured identity.
-    names: IdentityIndex,
-    /// By [`address_key`], for hosts that use another name.
-    addresses: BTreeSet<(u32, ServiceIndex)>,
-    /// Services by the identity that such hosts use now.
-    aliases: IdentityIndex,
-    sources: SourceIndex,
-    /// Changes for the kernel, which finds each service by the identity that its beats have now.
-    pub(super) directory: Vec<DirectoryChange>,
+    known: KnownServices,
+    owners: BeatOwners,
     checks: BinaryHeap<Reverse<(Moment, ServiceIndex)>>,
     sweep: Sweep,
     /// The interfaces by which beats have arrived at the sockets.
@@ -87,10 +66,6 @@ pub(super) struct Heartbeats {
     hosts: ServiceHosts,
     /// Gets the senders of unknown services.
     unknown: UnknownServices,
-    /// Which part of the fleet this monitor has, where several share it.
-    part: Option<Arc<Part>>,
-    /// The addresses at which the fleet lists several hosts.
-    shared_addresses: Arc<SharedAddresses>,
     /// Whether the prober has yet to place some services of the newest fleet.
     pub(super) is_incomplete: bool,
     /// Warnings for the log.
@@ -108,9 +83,7 @@ impl Heartbeats {
 
     /// Begins the change to a new fleet. Each changed service must then be [placed](Self::place).
     pub(super) fn set_fleet(&mut self, fleet: &Fleet) {
-        self.part.clone_from(&fleet.part);
-        self.sources.shared_names = fleet.shared_names().clone();
-        self.shared_addresses = fleet.shared_addresses().clone();
+        self.owners.set_fleet(fleet);
     }
 
     /// Takes over one service from the fleet. Returns a report if that changes its state.
@@ -156,13 +129,9 @@ impl Heartbeats {
     /// Returns whether a ping can change a target's opinion, although its ping state stays this.
     #[inline]
     pub(super) fn awaits_pings(&self, target: TargetIndex, state: PingState) -> bool {
-        self.hosts.get(target).is_some_and(|host| {
-            !state.is_well()
-                || !host
-                    .services
-                    .iter()
-                    .all(|&service| self.sweep.is_regular(service))
-        })
+        let is_regular = |service| self.sweep.is_regular(service);
+        self.hosts.get(target).is_some()
+            && (!state.is_well() || !self.hosts.services(target).all(is_regular))
     }
 
     /// Notes that a target has answered a ping that was `sent` then, and whether raw frames
@@ -173,7 +142,7 @@ impl Heartbeats {
             host.answered = sent;
             host.is_restarting = false;
             if std::mem::replace(&mut host.needs_sockets, needs_sockets) != needs_sockets {
-                self.opened.extend(&host.services);
+                self.opened.extend(self.hosts.services(target));
             }
         }
     }
@@ -205,18 +174,23 @@ impl Heartbeats {
         std::mem::take(&mut self.opened)
     }
 
+    /// Takes the changes of the kernel's directory since the last call.
+    pub(super) fn take_directory_changes(&mut self) -> Vec<DirectoryChange> {
+        std::mem::take(&mut self.owners.directory)
+    }
+
     pub(super) fn host_of(&self, number: ServiceIndex) -> Option<TargetIndex> {
         Some(self.get(number)?.target)
     }
 
     /// Returns a service, if there is one with this number.
     fn get(&self, number: ServiceIndex) -> Option<&ServiceSession> {
-        self.known.get(number.get())?.as_ref()
+        self.known.get(number)
     }
 
     /// Returns the service's session mutably.
     fn get_mut(&mut self, number: ServiceIndex) -> Option<&mut ServiceSession> {
-        self.known.get_mut(number.get())?.as_mut()
+        self.known.get_mut(number)
     }
 
     /// Adds, changes or removes one service at `now`; `host` is the address of its target. Numbers can come in any order: an
@@ -238,7 +212,7 @@ impl Heartbeats {
         };
         let row = sessions.row(rows, number);
         if !stays {
-            self.forget(number, row, sessions);
+            self.forget(number, rows, sessions);
         }
         let Some((service, address, class)) = service else {
             return;
@@ -264,53 +238,43 @@ impl Heartbeats {
         rows: &[Row],
         sessions: &Sessions,
     ) {
-        if self.known.len() <= number.get() {
-            self.known.resize_with(number.get() + 1, || None);
-        }
         let mut known = ServiceSession::new(service, now);
         let row = sessions.row(rows, number);
-        match sessions.memory(number) {
-            Some(memory) => known.resume(memory, row, sessions.lost(number), now),
-            None => row.assign_service(service.identity),
+        if sessions.is_heard(number) {
+            (known.epoch, known.details) = (sessions.epoch(number), sessions.details(number));
+            known.resume(row, sessions.lost(number), now);
+        } else {
+            row.assign_service(service.identity);
         }
         // Carry over only the saved silence. This run counts its own silence from now.
         if let Some(silence) = sessions.silence(rows, number, Moment(0)) {
             known.rare.edit().carried = (silence, Moment(row.newest_beat().at));
         }
-        self.known[number.get()] = Some(known);
+        self.known.insert(number, known);
         self.hosts.add(service.target, number);
-        if let Some(other) = self.aliases.get(service.identity) {
-            self.drop_alias(other, rows, sessions);
+        let services = self.known.view(rows, sessions);
+        self.owners.add(number, service.identity, services);
+        // A target now has the name of these senders, so their next beats must come to the sockets.
+        for other in self.owners.aliases_of(service.identity[0], services) {
+            if let Some(known) = self.known.get_mut(other) {
+                known.arrival = None;
+                self.opened.push(other);
+            }
         }
-        self.recheck_aliases(service.identity[0]);
-        self.names.insert(service.identity, number);
-        self.directory.push(DirectoryChange::Insert(
-            service.identity,
-            sessions.row_index(number),
-        ));
     }
 
-    fn forget(&mut self, number: ServiceIndex, row: &Row, sessions: &Sessions) {
-        let known = self.known.get_mut(number.get()).and_then(Option::take);
-        let Some(known) = known else {
+    fn forget(&mut self, number: ServiceIndex, rows: &[Row], sessions: &Sessions) {
+        self.owners.remove(number, self.known.view(rows, sessions));
+        let Some(known) = self.known.remove(number) else {
             return;
         };
         self.sweep.expect(number, Expectation::Nothing);
-        self.sources.remove(number, &known);
-        self.release(number, row.identity());
-        if self.names.get(known.name) == Some(number) {
-            self.names.remove(known.name);
-        }
-        if let Some(ip) = known.address {
-            self.addresses
-                .remove(&(address_key(ip, known.name[1]), number));
-        }
         self.hosts.remove(known.target, number);
         sessions.clear(number);
-        row.clear();
+        sessions.row(rows, number).clear();
     }
 
-    /// Sets another address for the host of a service. Services that were found by their address are matched again.
+    /// Sets another address for the host of a service.
     fn set_address(
         &mut self,
         number: ServiceIndex,
@@ -318,87 +282,36 @@ impl Heartbeats {
         rows: &[Row],
         sessions: &Sessions,
     ) {
-        self.drop_alias(number, rows, sessions);
         let Some(known) = self.get_mut(number) else {
             return;
         };
-        let [_, service] = known.name;
-        if let Some(ip) = std::mem::replace(&mut known.address, address) {
-            if address.is_some() && sessions.is_named(number) {
-                // The name may belong to another host now. Closing the session brings the next beat
-                // to the sockets, where its name is compared again.
-                sessions.set_named(number, false);
-                sessions.row(rows, number).close_session();
-            }
-            self.addresses.remove(&(address_key(ip, service), number));
+        let before = std::mem::replace(&mut known.address, address);
+        if before.is_some() && address.is_some() && sessions.is_named(number) {
+            // The name may belong to another host now. Closing the session brings the next beat
+            // to the sockets, where its name is compared again.
+            sessions.set_named(number, false);
+            sessions.row(rows, number).close_session();
         }
-        if let Some(ip) = address {
-            for other in self.at(ip, service).collect::<Vec<_>>() {
-                self.drop_alias(other, rows, sessions);
-            }
-            self.addresses.insert((address_key(ip, service), number));
-        }
+        let services = self.known.view(rows, sessions);
+        self.owners.move_service(number, services);
     }
 
-    /// Returns the services with this identity on hosts at this address.
-    fn at(&self, ip: IpAddr, service: u64) -> impl Iterator<Item = ServiceIndex> + '_ {
-        let key = address_key(ip, service);
-        let alike = self.addresses.range((key, ServiceIndex(0))..);
-        let alike = alike.map_while(move |&(found, number)| (found == key).then_some(number));
-        alike.filter(move |&number| {
-            self.get(number)
-                .is_some_and(|known| (known.address, known.name[1]) == (Some(ip), service))
-        })
-    }
-
-    /// Binds a service to another identity: its host was found by its address, and uses this name.
-    fn set_alias(
+    /// Sets the sources of a service that [`Self::set`] has placed.
+    fn set_sources(
         &mut self,
         number: ServiceIndex,
-        identity: [u64; 2],
+        sources: BeatSources,
         rows: &[Row],
         sessions: &Sessions,
     ) {
-        if let Some(other) = self.aliases.get(identity) {
-            self.drop_alias(other, rows, sessions);
+        let services = self.known.view(rows, sessions);
+        self.owners.remove_sources(number, services);
+        if let Some(known) = self.known.get_mut(number) {
+            if known.rare.sources != sources {
+                known.rare.edit().sources = sources;
+            }
+            self.owners.add_sources(number, known);
         }
-        let row = sessions.row(rows, number);
-        self.release(number, row.identity());
-        row.close_session();
-        row.set_identity(identity);
-        self.aliases.insert(identity, number);
-        self.directory.push(DirectoryChange::Insert(
-            identity,
-            sessions.row_index(number),
-        ));
-    }
-
-    /// Binds a service to its configured identity again.
-    fn drop_alias(&mut self, number: ServiceIndex, rows: &[Row], sessions: &Sessions) {
-        let row = sessions.row(rows, number);
-        let Some(name) = self.get(number).map(|known| known.name) else {
-            return;
-        };
-        if row.identity() == name {
-            return;
-        }
-        self.release(number, row.identity());
-        row.close_session();
-        row.set_identity(name);
-        if self.names.get(name) == Some(number) {
-            self.directory
-                .push(DirectoryChange::Insert(name, sessions.row_index(number)));
-        }
-    }
-
-    /// Removes an identity from a service, unless it already belongs to another one.
-    fn release(&mut self, number: ServiceIndex, identity: [u64; 2]) {
-        let owner = self.aliases.get(identity);
-        if owner.or_else(|| self.names.get(identity)) != Some(number) {
-            return;
-        }
-        self.aliases.remove(identity);
-        self.directory.push(DirectoryChange::Remove(identity));
     }
 
     /// Notes that a service, which was in state `before`, is judged at `now`: updates its lost beats, and warns if beats come
@@ -412,7 +325,7 @@ impl Heartbeats {
         sessions: &Sessions,
         now: Moment,
     ) {
-        let Some(Some(known)) = self.known.get_mut(service.get()) else {
+        let Some(known) = self.known.get_mut(service) else {
             return;
         };
         let newest = row.newest_beat();
@@ -458,12 +371,6 @@ impl Heartbeats {
         self.get(number)
             .is_some_and(|known| known.has_failed(row.newest_beat()))
     }
-}
-
-/// Returns a hash of a host's address and a service's identity, to save memory.
-fn address_key(ip: IpAddr, service: u64) -> u32 {
-    let Address([high, low]) = ip.into();
-    mix(mix(high ^ service) ^ low) as u32
 }
 
 #[cfg(test)]

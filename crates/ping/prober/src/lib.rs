@@ -297,7 +297,7 @@ impl Prober {
 
     /// Takes the changes of the kernel's directory of services since the last call.
     pub fn take_directory_changes(&mut self) -> Vec<DirectoryChange> {
-        std::mem::take(&mut self.heartbeats.directory)
+        self.heartbeats.take_directory_changes()
     }
 }
 

@@ -1,14 +1,19 @@
 //! The state of each service in addition to its row. Written by the prober.
 
+mod details;
+
 use std::sync::{
     Arc,
-    atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64, Ordering::Relaxed},
+    atomic::{
+        AtomicBool, AtomicU8, AtomicU32, AtomicU64,
+        Ordering::{Acquire, Relaxed, Release},
+    },
 };
 
 use arc_swap::ArcSwapOption;
 use heartprobe_time::Moment;
 use heartprobe_verdicts::{
-    session::{CarriedSilence, SessionMemory},
+    session::{CarriedSilence, SessionDetails, SessionMemory},
     verdict::State,
 };
 use probe_common::{
@@ -22,6 +27,7 @@ use probe_common::{
 use serde::{Deserialize, Serialize};
 use zerocopy::FromZeros;
 
+pub use self::details::SharedDetails;
 use super::{
     key_id::SharedKeyId,
     relays::Relays,
@@ -36,7 +42,10 @@ pub struct Sessions {
     /// The fleet's previous key, during a key rotation.
     pub previous_key: SharedKeyId,
     entries: Zeroed<SessionEntry>,
-    memories: Chunked<ArcSwapOption<SessionMemory>>,
+    details: Chunked<ArcSwapOption<SessionDetails>>,
+    /// Until when a beat that may be from a namesake of its host is reported. Most fleets never
+    /// write it.
+    ambiguous_until: Zeroed<AtomicU64>,
     /// The row of the first service; those before it belong to targets.
     first_row: u32,
 }
@@ -46,7 +55,10 @@ struct SessionEntry {
     state: AtomicU8,
     is_named: AtomicBool,
     died_with_namesake: AtomicBool,
+    has_details: AtomicBool,
     key: SharedKeyId,
+    /// The epoch of its sender; 0: it has sent nothing yet.
+    epoch: AtomicU32,
     /// Lost beats, known by gaps in their sequence.
     lost: AtomicU32,
     /// How often its sender has restarted.
@@ -54,8 +66,6 @@ struct SessionEntry {
     /// The silence that the next run has to carry, ns, and when it was counted; 0: never.
     silence: AtomicU64,
     silence_at: AtomicU64,
-    /// Until when a beat that may be from a namesake of its host is reported.
-    ambiguous_until: AtomicU64,
 }
 
 /// The state of a service that is saved across restarts of the monitor. Only services that have sent beats have one.
@@ -93,7 +103,8 @@ impl Sessions {
             relays: Relays::default(),
             previous_key: SharedKeyId::default(),
             entries: Zeroed::new(services),
-            memories: Chunked::new(services),
+            details: Chunked::new(services),
+            ambiguous_until: Zeroed::new(services),
             first_row: first_row as u32,
         }
     }
@@ -127,7 +138,8 @@ impl Sessions {
 
     /// Returns the state to save for a service; `None` if it has not sent a beat.
     pub fn save(&self, rows: &[Row], service: ServiceIndex) -> Option<SavedSession> {
-        let memory = self.memory(service)?;
+        let epoch = Some(self.epoch(service)).filter(|&epoch| epoch != 0)?;
+        let details = SessionDetails::clone(&self.details(service));
         let row = self.row(rows, service);
         let NewestBeat {
             at,
@@ -142,7 +154,7 @@ impl Sessions {
             session,
             time,
             boot: row.boot(),
-            memory: (*memory).clone(),
+            memory: SessionMemory { epoch, details },
         })
     }
 
@@ -156,13 +168,12 @@ impl Sessions {
         saved: &SavedSession,
     ) {
         let SavedSession { counts, seq, .. } = *saved;
-        let mut memory = saved.memory.clone();
-        memory.senders.remember(saved.boot, saved.time);
+        let SessionMemory { epoch, details } = saved.memory.clone();
         let [host, name] = identity;
         let newest = Message {
             boot: saved.boot,
             session: saved.session,
-            ..Message::beat(host, name, seq, memory.epoch, sender_nanos(saved.time))
+            ..Message::beat(host, name, seq, epoch, sender_nanos(saved.time))
         };
         let row = self.row(rows, service);
         row.assign_service(identity);
@@ -172,7 +183,7 @@ impl Sessions {
         let entry = &self.entries[service];
         entry.lost.store(counts.lost, Relaxed);
         entry.restarts.store(counts.restarts, Relaxed);
-        self.remember(service, &Arc::new(memory));
+        self.remember(service, epoch, &details.into());
     }
 
     /// Stores the silence to carry into the next run, as counted at `now`. Before the first check, it stores the silence carried into
@@ -198,18 +209,44 @@ impl Sessions {
             .then(|| CarriedSilence(entry.silence.load(Relaxed) + now.since(Moment(at))))
     }
 
-    /// Returns what the prober remembers of a service; `None` before its first beat.
-    pub fn memory(&self, service: ServiceIndex) -> Option<Arc<SessionMemory>> {
-        self.memories.get(service.get())?.load_full()
+    /// Returns the epoch of a service's sender; 0 before its first beat.
+    #[inline]
+    pub fn epoch(&self, service: ServiceIndex) -> u32 {
+        self.entries[service].epoch.load(Acquire)
     }
 
-    /// Publishes the prober's memory of a service. Usually it is unchanged, and nothing is written.
-    pub fn remember(&self, service: ServiceIndex, memory: &Arc<SessionMemory>) {
-        let shown = self.memories.get_or_create(service.get());
-        let is_shown = |shown: &Arc<_>| Arc::ptr_eq(shown, memory);
-        if memory.epoch != 0 && !shown.load().as_ref().is_some_and(is_shown) {
-            shown.store(Some(memory.clone()));
+    /// Returns whether a service has sent a beat, in this run or an earlier one.
+    #[inline]
+    pub fn is_heard(&self, service: ServiceIndex) -> bool {
+        self.epoch(service) != 0
+    }
+
+    /// Returns the details of a service's session.
+    pub fn details(&self, service: ServiceIndex) -> SharedDetails {
+        let has_details = self.entries[service].has_details.load(Acquire);
+        let shown = has_details.then(|| self.details.get(service.get())?.load_full());
+        SharedDetails(shown.flatten())
+    }
+
+    /// Publishes what the prober knows of a service, unless the `epoch` says that it is unheard.
+    pub fn remember(&self, service: ServiceIndex, epoch: u32, details: &SharedDetails) {
+        if epoch != 0 {
+            self.set_details(service, details);
+            self.entries[service].epoch.store(epoch, Release);
         }
+    }
+
+    fn set_details(&self, service: ServiceIndex, SharedDetails(details): &SharedDetails) {
+        let has_details = &self.entries[service].has_details;
+        if details.is_none() && !has_details.load(Relaxed) {
+            return;
+        }
+        let shown = self.details.get_or_create(service.get());
+        // A store waits for all threads, so skip it if nothing has changed.
+        if shown.load().as_ref().map(Arc::as_ptr) != details.as_ref().map(Arc::as_ptr) {
+            shown.store(details.clone());
+        }
+        has_details.store(details.is_some(), Release);
     }
 
     /// Returns how often the sender of a service has restarted.
@@ -245,14 +282,16 @@ impl Sessions {
 
     /// Returns whether a recent beat may have come from the service's host or from a namesake.
     pub fn is_ambiguous(&self, service: ServiceIndex, now: Moment) -> bool {
-        now.0 < self.entries[service].ambiguous_until.load(Relaxed)
+        now.0 < self.ambiguous_until[service].load(Relaxed)
     }
 
     /// Sets until when [`Self::is_ambiguous`] holds.
     pub fn set_ambiguous(&self, service: ServiceIndex, until: Moment) {
-        self.entries[service]
-            .ambiguous_until
-            .store(until.0, Relaxed);
+        let word = &self.ambiguous_until[service];
+        // Even a write of zero would take memory.
+        if word.load(Relaxed) != until.0 {
+            word.store(until.0, Relaxed);
+        }
     }
 
     /// Stores the new state of a service. Only for the prober.
@@ -296,12 +335,11 @@ impl Sessions {
         self.forget_sender(service);
     }
 
-    /// Drops the [memory](Self::memory) of a service. Only for the prober.
+    /// Undoes [`Self::remember`]. Only for the prober.
     pub fn forget_sender(&self, service: ServiceIndex) {
         self.key(service).set(None);
-        if let Some(memory) = self.memories.get(service.get()) {
-            memory.store(None);
-        }
+        self.entries[service].epoch.store(0, Relaxed);
+        self.set_details(service, &SharedDetails::default());
     }
 }
 

@@ -2,7 +2,7 @@
 
 use State::{Critical, Dead, Up, Zombie};
 use heartprobe_fleet::{Probe, Service, TargetId};
-use heartprobe_verdicts::session::{SessionMemory, SessionPolicy};
+use heartprobe_verdicts::session::{SessionDetails, SessionPolicy};
 use probe_common::{
     index::{ClassIndex, ServiceIndex},
     wire::Message,
@@ -206,12 +206,9 @@ impl Pool {
         let (observed, index) = (&self.actor.live.observed, ServiceIndex(host));
         let row = observed.sessions.row(observed.table.rows(), index);
         row.resume_session(&Message::beat(0, 0, 1, 1, 0), self.now.0);
-        let mut memory = SessionMemory {
-            epoch: 1,
-            ..SessionMemory::default()
-        };
-        memory.restart.announce(announced, 1, self.now);
-        observed.sessions.remember(index, &memory.into());
+        let mut details = SessionDetails::default();
+        details.restart.announce(announced, 1, self.now);
+        observed.sessions.remember(index, 1, &details.into());
         observed.sessions.set_state(index, opinion);
     }
 

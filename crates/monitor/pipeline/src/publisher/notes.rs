@@ -94,8 +94,7 @@ impl Publisher {
             published: None,
         });
         let beat = last_heartbeat(&self.live, service);
-        let memory = self.live.observed.sessions.memory(service);
-        let senders = &memory.unwrap_or_default().senders;
+        let senders = &self.live.observed.sessions.details(service).senders;
         if let Some(restart) = noted.heard.receive(message, at, beat, senders) {
             self.publish_restart(service, restart);
         }

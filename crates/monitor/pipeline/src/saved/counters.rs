@@ -348,10 +348,10 @@ impl SavedCounters {
                     if !is_complete {
                         *counts = ServiceCounts::default();
                     }
-                    (*at, memory.restart) = match &convert {
+                    (*at, memory.details.restart) = match &convert {
                         Some(convert) => (
                             convert(*at).min(clock::monotonic()),
-                            memory.restart.by_clock(convert),
+                            memory.details.restart.by_clock(convert),
                         ),
                         None => (Moment(0), PlannedRestart::default()),
                     };
@@ -427,7 +427,7 @@ fn restore_session(live: &Live, index: ServiceIndex, service: &Service, mut sess
     // The saved verdict is newer than the saved session, so it decides whether the service has failed.
     let cause = live.published.service_verdicts.get(index).bare_cause();
     let has_failed = matches!(cause, Cause::FailureReported(_));
-    session.memory.failed = if has_failed { session.seq } else { 0 };
+    session.memory.details.failed = if has_failed { session.seq } else { 0 };
     let rows = live.observed.table.rows();
     live.observed
         .sessions

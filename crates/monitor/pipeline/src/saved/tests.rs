@@ -21,13 +21,14 @@ use heartprobe_rows::{
 };
 use heartprobe_verdicts::{
     cause::{Cause, CauseFacts},
-    session::{SessionMemory, SessionPolicy},
+    session::{SessionDetails, SessionPolicy},
     verdict::State,
 };
 use probe_common::{
     beat::BeatFate,
     index::{ClassIndex, ServiceIndex, TargetIndex},
     maps::Fate,
+    row::session::sender_time,
     wire::Message,
 };
 use proptest::{prelude::*, sample::Index};
@@ -137,11 +138,7 @@ impl Run {
             .sessions
             .row(live.observed.table.rows(), index)
             .open_session(&beat, at.0);
-        let memory = SessionMemory {
-            epoch: 9,
-            ..SessionMemory::default()
-        };
-        live.observed.sessions.remember(index, &Arc::new(memory));
+        (live.observed.sessions).remember(index, 9, &SessionDetails::default().into());
     }
 
     fn counts(&self, target: u32) -> TargetCounts {
@@ -296,7 +293,7 @@ async fn sessions_survive_a_restart() {
     let live = after.live();
     let states = services.map(|service| live.observed.sessions.state(service));
     assert_eq!(states, [State::Pending, State::Dead, State::Dead]);
-    let failed = services.map(|service| live.observed.sessions.memory(service).unwrap().failed);
+    let failed = services.map(|service| live.observed.sessions.details(service).failed);
     assert_eq!(failed, [0, 41, 0], "as the verdict tells");
     assert_eq!(live.observed.long_stop.get(), None);
     let rows = live.observed.table.rows();
@@ -306,8 +303,11 @@ async fn sessions_survive_a_restart() {
         assert_eq!(newest.seq, 41);
         assert!(newest.at.abs_diff(now.0) < 100_000_000);
         assert_eq!(row.received(), 2);
-        let memory = live.observed.sessions.memory(service).unwrap();
-        assert!(!memory.senders.admit(5, newest.time), "a replay");
+        assert_eq!(
+            (row.boot(), newest.time),
+            (5, sender_time(now.0)),
+            "which refuse a replay"
+        );
     }
 
     // Without verdicts nobody knows who lives, but replays are still refused.
@@ -320,8 +320,8 @@ async fn sessions_survive_a_restart() {
         .row(live.observed.table.rows(), services[1])
         .newest_beat();
     assert_eq!((newest.at, newest.seq), (0, 41));
-    let memory = live.observed.sessions.memory(services[1]).unwrap();
-    assert!(!memory.senders.admit(5, newest.time));
+    assert_eq!(newest.time, sender_time(now.0));
+    assert_eq!(live.observed.sessions.epoch(services[1]), 9);
 }
 
 #[tokio::test]

@@ -44,7 +44,7 @@ fn describe(snapshot: &Snapshot<'_>, now: Moment) -> Option<String> {
             .is_some_and(|host| host.address.is_none());
         let is_unheard = claim != Claim::Sole
             && sessions.state(number) == State::Unknown
-            && (lacks_address || sessions.memory(number).is_none());
+            && (lacks_address || !sessions.is_heard(number));
         (is_unheard || sessions.is_ambiguous(number, now))
             && window_of_host(&snapshot.maintenance, service.target).is_none()
     });

@@ -1,20 +1,14 @@
 //! Beats that arrive at the sockets: which service each belongs to, whether it counts, and the answer to its sender.
-//!
-//! If no target has the heartbeat's host name, the monitor looks for a target that has this service
-//! and the heartbeat's source address. Configured names take precedence, and a service accepts only
-//! one unknown name at a time. A sender that was matched at one address is accepted at another only
-//! after it has stopped sending from the first. A renamed host takes over its service as soon as
-//! the heartbeats of its old name are overdue, unless its new name is another target's.
 
-use std::{hint::black_box, net::IpAddr, sync::Arc};
+use std::{hint::black_box, net::IpAddr};
 
-use heartprobe_fleet::{Adopted, BeatsFrom, Part};
+use heartprobe_fleet::{Adopted, BeatsFrom};
 use heartprobe_rows::{engine::Arrival, sessions::Sessions};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::{state_query, verdict::State};
 use probe_common::{
     beat::{Beat, BeatFate},
-    index::{ServiceIndex, TargetIndex},
+    index::ServiceIndex,
     row::{
         Row,
         session::{sender_nanos, sender_time},
@@ -22,7 +16,7 @@ use probe_common::{
     wire::Message,
 };
 
-use super::{Heartbeats, sources::Attribution, warnings::BeatWarning};
+use super::{Heartbeats, warnings::BeatWarning};
 
 /// How many interfaces are remembered by which beats have arrived: containers add and remove them often.
 const INTERFACES: usize = 64;
@@ -38,21 +32,18 @@ impl Heartbeats {
         sessions: &Sessions,
     ) -> (BeatFate, Option<Message>) {
         let source = arrival.source.ip().to_canonical();
-        let number = match self.attribute(beat, arrival, rows, sessions) {
-            Some(Attribution::Service(number)) => Some(number),
-            Some(Attribution::Nobody(fate)) => {
-                return (fate, self.answer(beat, fate, None));
-            }
-            None => self.find(beat.message(), source, arrival.at, rows, sessions),
+        let services = self.known.view(rows, sessions);
+        let number = match self.owners.match_namesakes(beat, source, services) {
+            Some(found) => match self.apply_match(&found, (beat, arrival), rows, sessions) {
+                Ok(number) => Some(number),
+                Err(fate) => return (fate, self.answer(beat, fate, None)),
+            },
+            None => (self.owners).find(beat.message(), source, arrival.at, services),
         };
         if let Some(number) = number {
             // Side by side, these cache misses take the time of one.
-            let known = self.get(number).map(|known| (known.name, known.arrival));
-            black_box((
-                sessions.row(rows, number).class(),
-                sessions.state(number),
-                known,
-            ));
+            black_box((sessions.row(rows, number).class(), sessions.state(number)));
+            self.get(number).inspect(|known| known.prefetch());
         }
         if let Some(service) = number
             && self.get(service).is_some_and(|known| !known.admits(source))
@@ -63,17 +54,16 @@ impl Heartbeats {
             return (BeatFate::Forged, None);
         }
         let is_query = beat.message().seq == 0;
-        let is_elsewhere = |part: &Arc<Part>| part.is_elsewhere(beat.identity()[0], source);
         let fate = match number {
             _ if !is_query && self.is_copy(beat, number, arrival.at, rows, sessions) => {
                 BeatFate::Rival
             }
             // Senders beat to all monitors, and this service belongs to another monitor's shard.
-            None if self.part.as_ref().is_some_and(is_elsewhere) => BeatFate::Ok,
+            None if self.owners.is_elsewhere(beat.identity()[0], source) => BeatFate::Ok,
             // The service may be configured, so neither the log nor its sender must say otherwise.
             None if self.is_incomplete => return (BeatFate::Stranger, None),
             None if !is_query => {
-                self.report_unknown(beat, source, arrival.at);
+                self.report_unknown(beat, source, arrival.at, rows, sessions);
                 BeatFate::Stranger
             }
             // A sender that is not configured would be adopted.
@@ -88,7 +78,7 @@ impl Heartbeats {
         if let Some(number) = number.filter(|_| !is_routine)
             && let Some(known) = self.get(number)
         {
-            sessions.remember(number, &known.memory);
+            known.publish(number, sessions);
             if self.sweep.is_regular(number) {
                 self.schedule_check(number, arrival.at);
             }
@@ -148,20 +138,14 @@ impl Heartbeats {
         {
             let is_others = match row.session() {
                 0 => sessions.state(number) == State::Dead,
-                epoch => epoch != message.epoch && !known.memory.senders.is_retired(message.epoch),
+                epoch => epoch != message.epoch && !known.details.senders.is_retired(message.epoch),
             };
             if is_others {
                 return known.announce(message, row, arrival.at);
             }
         }
-        if self
-            .get(number)
-            .is_some_and(|known| known.name == beat.identity())
-        {
-            self.drop_alias(number, rows, sessions);
-        } else if row.identity() != beat.identity() {
-            self.set_alias(number, beat.identity(), rows, sessions);
-        }
+        let services = self.known.view(rows, sessions);
+        self.owners.bind(number, beat.identity(), services);
         let applied = beat.apply(row, arrival.at.0);
         let fate = applied.unwrap_or_else(|_| self.open(number, beat, arrival, row, sessions));
         if fate.is_recorded() && !self.interfaces.contains(&arrival.interface) {
@@ -184,11 +168,11 @@ impl Heartbeats {
             }
             let restarts = message.announces_restart() && fate == BeatFate::Ok;
             if restarts && is_newest {
-                let restart = &mut Arc::make_mut(&mut known.memory).restart;
+                let restart = &mut known.details.edit().restart;
                 restart.announce(message.target, message.seq, arrival.at);
             }
             if message.reports_failure() && is_newest {
-                Arc::make_mut(&mut known.memory).failed = message.seq;
+                known.details.edit().failed = message.seq;
             }
             let is_news = has_changed || (restarts || message.reports_failure()) && is_newest;
             if is_news && self.opened.last() != Some(&number) {
@@ -198,80 +182,20 @@ impl Heartbeats {
         fate
     }
 
-    /// Returns the target that has services under this host's identity.
-    fn target_of(&self, host: u64) -> Option<TargetIndex> {
-        let alike = self
-            .names
-            .of_host(host)
-            .filter_map(|number| self.get(number));
-        let first = alike
-            .filter(|known| known.name[0] == host)
-            .min_by_key(|known| known.name)?;
-        Some(first.target)
-    }
-
-    /// Finds the service of a beat by its identity, or else by its source address. The address
-    /// counts only if the sender's name is no other target's, and the service has no other sender.
-    /// If several hosts have the same address, the choice is the same after every reload.
-    pub(super) fn find(
-        &self,
-        beat: &Message,
-        source: IpAddr,
-        now: Moment,
-        rows: &[Row],
-        sessions: &Sessions,
-    ) -> Option<ServiceIndex> {
-        let identity @ [host, service] = [beat.received, beat.sent];
-        if let Some(number) = self.names.get(identity) {
-            return Some(number);
-        }
-        // An alias holds until something changes, which also ends its acks from eBPF.
-        if let Some(number) = self.aliases.get(identity)
-            && self.certain_source(number, sessions.row(rows, number), sessions) == Some(source)
-        {
-            return Some(number);
-        }
-        let target = self.target_of(host);
-        let rank = |number: ServiceIndex| {
-            let row = sessions.row(rows, number);
-            let is_known = row.identity() == identity || row.session() == beat.epoch;
-            let known = self.get(number)?;
-            let is_named = sessions.is_named(number);
-            let hosts = [known.name[0] as u32, host as u32];
-            if is_named && self.shared_addresses.are_rivals(source, hosts) {
-                return None;
-            }
-            // A renamed host must take over before the session of its old name ends as a death.
-            // `critical` may be too short for that, so the same boot waits only for one late beat.
-            let is_same_boot = row.boot() != 0 && row.boot() == beat.boot;
-            let is_overdue = is_same_boot && known.is_late(row.newest_beat(), now)
-                || is_named && sessions.state(number) == State::Critical;
-            let is_free = is_known || is_overdue || row.session() == 0;
-            let is_meant = is_free && target.is_none_or(|target| target == known.target);
-            is_meant.then_some((!is_known, known.name, number))
-        };
-        // A name with many addresses must not take the beats of a host that is listed at one.
-        let is_listed = self.at(source, service).next().is_some();
-        let by_dns = self.sources.at(source, service).filter(|_| !is_listed);
-        let (.., number) = self
-            .at(source, service)
-            .chain(by_dns)
-            .filter_map(rank)
-            .min()?;
-        Some(number)
-    }
-
     /// Returns whether a beat that matches this service only by its source address is a copy. It is if the sender was found at another
     /// address and still beats from there, or if the beat is no newer than those from there.
     fn is_copy(
-        &mut self,
+        &self,
         beat: &Beat,
         number: Option<ServiceIndex>,
         now: Moment,
         rows: &[Row],
         sessions: &Sessions,
     ) -> bool {
-        let Some(other) = self.aliases.get(beat.identity()) else {
+        let Some(other) = self
+            .owners
+            .by_alias(beat.identity(), self.known.view(rows, sessions))
+        else {
             return false;
         };
         // Another host must not silence a bound service by using the same name.
@@ -280,14 +204,12 @@ impl Heartbeats {
             return false;
         }
         let row = sessions.row(rows, other);
-        let Some(known) = self.get_mut(other).filter(|_| number != Some(other)) else {
+        let Some(known) = self.get(other).filter(|_| number != Some(other)) else {
             return false;
         };
-        let Message {
-            boot, epoch, time, ..
-        } = *beat.message();
+        let epoch = beat.message().epoch;
         let beats_there = row.session() == epoch && known.is_running(row.newest_beat(), now);
-        beats_there || !known.senders(row).admit(boot, sender_time(time))
+        beats_there || !known.admits_sender(beat.message(), row)
     }
 
     /// Opens the session of a new sender, unless its beat is a replay.
@@ -301,24 +223,23 @@ impl Heartbeats {
     ) -> BeatFate {
         let message = beat.message();
         let source = arrival.source.ip().to_canonical();
-        let Some(Some(known)) = self.known.get_mut(number.get()) else {
+        let Some(known) = self.known.get_mut(number) else {
             return BeatFate::Stranger;
         };
         let newest = row.newest_beat();
-        let is_same = known.memory.epoch == message.epoch;
+        let is_same = known.epoch == message.epoch;
         let resumes = is_same && message.seq.wrapping_sub(newest.seq).cast_signed() > 0;
         if is_same && !resumes && known.has_failed(newest) {
             // Its session ended by that report, not by silence: earlier beats may still arrive.
             return row.record_beat(message, arrival.at.0);
         }
-        let senders = known.senders(row);
-        if is_same && !resumes || !senders.admit(message.boot, sender_time(message.time)) {
+        if is_same && !resumes || !known.admits_sender(message, row) {
             let service = number;
             self.warnings
                 .add(BeatWarning::Stale { service, source }, arrival.at);
             return BeatFate::Stale;
         }
-        let is_back = !is_same && senders.is_retired(message.epoch);
+        let is_back = !is_same && known.details.senders.is_retired(message.epoch);
         // A host has one boot at a time. A boot that began before the last beat of another boot is a second machine, or a replay.
         let is_second = !is_same
             && ![0, row.boot()].contains(&message.boot)
@@ -344,14 +265,25 @@ impl Heartbeats {
         BeatFate::Ok
     }
 
-    fn report_unknown(&mut self, beat: &Beat, source: IpAddr, now: Moment) {
+    fn report_unknown(
+        &mut self,
+        beat: &Beat,
+        source: IpAddr,
+        now: Moment,
+        rows: &[Row],
+        sessions: &Sessions,
+    ) {
         if self.unknown.are_adopted() {
             self.unknown.report(Adopted {
                 identity: beat.identity(),
                 source,
             });
         } else {
-            let knows_host = self.target_of(beat.identity()[0]).is_some();
+            let services = self.known.view(rows, sessions);
+            let knows_host = self
+                .owners
+                .target_of(beat.identity()[0], services)
+                .is_some();
             let warning = BeatWarning::UnknownService { source, knows_host };
             self.warnings.add(warning, now);
         }

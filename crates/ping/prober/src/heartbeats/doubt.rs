@@ -14,7 +14,7 @@
 use heartprobe_fleet::{BeatsFrom, Claim};
 use heartprobe_rows::sessions::Sessions;
 use heartprobe_time::Moment;
-use heartprobe_verdicts::{session::SessionMemory, verdict::State};
+use heartprobe_verdicts::{session::PlannedRestart, verdict::State};
 use probe_common::{
     beat::Beat,
     index::ServiceIndex,
@@ -38,7 +38,7 @@ struct OtherSender {
 
 impl OtherSender {
     fn may_belong_to(self, known: &ServiceSession, row: &Row, rows: &[Row], state: State) -> bool {
-        if known.memory.epoch == 0 {
+        if known.epoch == 0 {
             // The row of a host without pings has the boot of a beat, which may be a wrong guess.
             let host = &rows[known.target];
             let knows_boots = host.received() > 0 && host.boot() != 0 && self.boot != 0;
@@ -73,12 +73,12 @@ impl Heartbeats {
         if message.seq == 0 || message.reports_failure() {
             return;
         }
-        let mut restart = SessionMemory::default().restart;
+        let mut restart = PlannedRestart::default();
         if message.announces_restart() {
             restart.announce(message.target, message.seq, at);
         }
-        for number in self.sources.namesakes(beat.identity()) {
-            let Some(Some(known)) = self.known.get_mut(number.get()) else {
+        for number in self.owners.namesakes(beat.identity()) {
+            let Some(known) = self.known.get_mut(number) else {
                 continue;
             };
             let row = sessions.row(rows, number);
@@ -103,10 +103,10 @@ impl Heartbeats {
     /// Returns whether a namesake has sent beats of this service, and is no longer up.
     pub(super) fn has_stopped_namesake(&self, number: ServiceIndex, sessions: &Sessions) -> bool {
         self.get(number).is_some_and(|known| {
-            self.sources.namesakes(known.name).any(|other| {
+            self.owners.namesakes(known.name).any(|other| {
                 other != number
                     && matches!(sessions.state(other), State::Critical | State::Dead)
-                    && sessions.memory(other).is_some()
+                    && sessions.is_heard(other)
             })
         })
     }
@@ -123,13 +123,13 @@ impl Heartbeats {
             return false;
         };
         let row = sessions.row(rows, number);
-        let (last, is_unheard) = (row.newest_beat(), known.memory.epoch == 0);
+        let (last, is_unheard) = (row.newest_beat(), known.epoch == 0);
         let is_bound = known.beats_from == BeatsFrom::Target && known.claim() != Some(Claim::Later);
         if is_bound || !is_unheard && !known.is_late(last, now) {
             return false;
         }
         let may_have_its_beats = |namesake: ServiceIndex| {
-            let Some(other) = self.get(namesake).filter(|other| other.memory.epoch != 0) else {
+            let Some(other) = self.get(namesake).filter(|other| other.epoch != 0) else {
                 return false;
             };
             let other_row = sessions.row(rows, namesake);
@@ -138,7 +138,7 @@ impl Heartbeats {
                 Moment(newest.at),
                 other.policy_limits(newest.session).timeout,
             );
-            let is_restarting = now < other.memory.restart.until(newest.seq);
+            let is_restarting = now < other.details.restart.until(newest.seq);
             let is_beating = is_restarting || now < at + timeout;
             // After a planned reboot, pongs carry the new boot before the service has started.
             let may_have_rebooted = is_restarting && sessions.state(number) != State::Dead;
@@ -147,7 +147,7 @@ impl Heartbeats {
             let sender = OtherSender {
                 is_listed: other.sends_from_own_address(),
                 boot: if may_have_rebooted { 0 } else { boot },
-                shares_boot: boot == row.boot() || other.memory.senders.latest(row.boot()) != 0,
+                shares_boot: boot == row.boot() || other.details.senders.latest(row.boot()) != 0,
                 booted: boot_time(boot, sender_nanos(newest.time), at),
             };
             is_beating
@@ -157,7 +157,7 @@ impl Heartbeats {
         // Strays that arrived beside the service's own beats have another sender.
         let has_strays = now < known.rare.stray_until
             && (is_unheard || Moment(last.at) <= known.rare.first_stray_expiry);
-        let namesakes = self.sources.namesakes(known.name);
+        let namesakes = self.owners.namesakes(known.name);
         has_strays
             || namesakes
                 .filter(|&other| other != number)

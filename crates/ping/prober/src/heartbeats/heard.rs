@@ -1,7 +1,5 @@
 //! Exchanges the newest beats of services with other monitors of the cluster, so that a monitor that missed a beat can catch up.
 
-use std::sync::Arc;
-
 use heartprobe_rows::sessions::Sessions;
 use heartprobe_time::Moment;
 use heartprobe_verdicts::heard_beat::HeardBeat;
@@ -28,10 +26,10 @@ impl Heartbeats {
         let known = self.get(number)?;
         let row = sessions.row(rows, number);
         let newest = row.newest_beat();
-        (known.memory.epoch != 0).then(|| HeardBeat {
+        (known.epoch != 0).then(|| HeardBeat {
             identity: known.cluster_identity(),
             seq: newest.seq,
-            epoch: known.memory.epoch,
+            epoch: known.epoch,
             boot: row.boot(),
             time: sender_nanos(newest.time),
             session: newest.session,
@@ -49,7 +47,7 @@ impl Heartbeats {
         sessions: &Sessions,
         now: Moment,
     ) -> Option<HeardBeat> {
-        let number = self.find_for_peer(told.identity)?;
+        let number = (self.owners).find_for_peer(told.identity, self.known.view(rows, sessions))?;
         let own = self.newest_beat(number, rows, sessions, now);
         if own.is_some_and(|newest| newest.has_failed) == told.has_failed {
             return None;
@@ -57,7 +55,7 @@ impl Heartbeats {
         if let Some(own) = own
             && !told.is_newer_than(&own)
         {
-            let senders = &self.get(number)?.memory.senders;
+            let senders = &self.get(number)?.details.senders;
             let is_next_boot = own.boot != 0
                 && ![0, own.boot].contains(&told.boot)
                 && senders.latest(told.boot) == 0;
@@ -95,11 +93,11 @@ impl Heartbeats {
             sessions.count_restart(number);
         }
         if told.has_failed {
-            Arc::make_mut(&mut known.memory).failed = told.seq;
+            known.details.edit().failed = told.seq;
         }
         known.is_from_peer = true;
         sessions.set_lost(number, known.lost_before);
-        sessions.remember(number, &known.memory);
+        known.publish(number, sessions);
         self.opened.push(number);
     }
 }

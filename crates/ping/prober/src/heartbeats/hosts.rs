@@ -1,8 +1,9 @@
 //! Targets with services, and the times of pings that are needed to judge both together.
 
+use std::iter;
+
 use heartprobe_time::Moment;
 use probe_common::index::{ServiceIndex, TargetIndex};
-use smallvec::SmallVec;
 
 /// All targets with services.
 #[derive(Default)]
@@ -11,6 +12,8 @@ pub(super) struct ServiceHosts {
     places: Vec<u32>,
     list: Vec<HostServices>,
     free: Vec<u32>,
+    /// For each service the next one of its host, or [`NONE`].
+    next: Vec<u32>,
 }
 
 const NONE: u32 = u32::MAX;
@@ -18,7 +21,8 @@ const NONE: u32 = u32::MAX;
 /// A target with services.
 #[derive(Default)]
 pub(super) struct HostServices {
-    pub(super) services: SmallVec<[ServiceIndex; 2]>,
+    /// The number of its first service.
+    first: u32,
     /// When the last answered ping was sent.
     pub(super) answered: Moment,
     /// When the first of the last missed pings was sent.
@@ -35,34 +39,52 @@ impl ServiceHosts {
         if self.places.len() <= at {
             self.places.resize(at + 1, NONE);
         }
-        if self.places[at] == NONE {
-            self.places[at] = self.free.pop().unwrap_or_else(|| {
-                self.list.push(HostServices::default());
-                self.list.len() as u32 - 1
-            });
+        if self.next.len() <= service.get() {
+            self.next.resize(service.get() + 1, NONE);
         }
-        self.list[self.places[at] as usize].services.push(service);
+        self.next[service.get()] = NONE;
+        if let Some(last) = self.services(target).last() {
+            self.next[last.get()] = service.0;
+            return;
+        }
+        self.places[at] = self.free.pop().unwrap_or_else(|| {
+            self.list.push(HostServices::default());
+            self.list.len() as u32 - 1
+        });
+        self.list[self.places[at] as usize].first = service.0;
     }
 
+    /// Removes a service, which the target must have.
     pub(super) fn remove(&mut self, target: TargetIndex, service: ServiceIndex) {
         let Some(place) = self.place(target) else {
             return;
         };
-        let host = &mut self.list[place];
-        host.services.retain(|&mut known| known != service);
-        if host.services.is_empty() {
-            *host = HostServices::default();
-            self.free.push(place as u32);
-            self.places[target.get()] = NONE;
+        let earlier = self.services(target).take_while(|&other| other != service);
+        match (earlier.last(), self.next[service.get()]) {
+            (Some(previous), next) => self.next[previous.get()] = next,
+            (None, NONE) => {
+                self.list[place] = HostServices::default();
+                self.free.push(place as u32);
+                self.places[target.get()] = NONE;
+            }
+            (None, next) => self.list[place].first = next,
         }
     }
 
-    /// Returns the services and times of a target; `None` if it has no services.
+    /// Returns the services of a target, in the order in which they were added.
+    #[inline]
+    pub(super) fn services(&self, target: TargetIndex) -> impl Iterator<Item = ServiceIndex> {
+        let first = self.get(target).map(|host| host.first);
+        let next = |&service: &u32| Some(self.next[service as usize]).filter(|&next| next != NONE);
+        iter::successors(first, next).map(ServiceIndex)
+    }
+
+    /// Returns the times of a target; `None` if it has no services.
     pub(super) fn get(&self, target: TargetIndex) -> Option<&HostServices> {
         self.place(target).map(|place| &self.list[place])
     }
 
-    /// Returns the host's services mutably.
+    /// Returns the same mutably.
     pub(super) fn get_mut(&mut self, target: TargetIndex) -> Option<&mut HostServices> {
         self.place(target).map(|place| &mut self.list[place])
     }
@@ -88,14 +110,14 @@ mod tests {
         hosts.add(c, services[2]);
         hosts.get_mut(a).unwrap().answered = Moment(9);
         hosts.remove(a, services[0]);
-        assert_eq!(hosts.get(a).unwrap().services[..], services[1..2]);
+        assert!(hosts.services(a).eq([services[1]]));
         hosts.remove(a, services[1]);
         assert!(hosts.get(a).is_none() && hosts.get(b).is_none());
         hosts.add(d, services[3]);
-        let reused = hosts.get(d).unwrap();
-        assert_eq!(
-            (reused.answered, &*reused.services),
-            (Moment(0), &services[3..])
-        );
+        assert_eq!(hosts.get(d).unwrap().answered, Moment(0));
+        hosts.add(d, services[0]);
+        hosts.add(d, services[1]);
+        hosts.remove(d, services[0]);
+        assert!(hosts.services(d).eq([services[3], services[1]]));
     }
 }

@@ -9,7 +9,7 @@
 //! When a session ends, its row is closed, so that the next beat arrives at the sockets and is
 //! noticed at once.
 
-use std::time::Duration;
+use std::{hint::black_box, time::Duration};
 
 use heartprobe_rows::outages::Port;
 use heartprobe_time::{Moment, nanos};
@@ -27,7 +27,11 @@ use super::{
     Heartbeats, ServiceSession,
     sweep::{Expectation, RegularBeats},
 };
-use crate::{context::Context, follow_ups::Parents, report::Report};
+use crate::{
+    context::{Context, prefetch},
+    follow_ups::Parents,
+    report::Report,
+};
 
 /// How often a dead service is compared with its namesakes.
 const NAMESAKE_RECHECK: Duration = Duration::from_secs(2);
@@ -47,6 +51,30 @@ pub(crate) struct Judgement {
 }
 
 impl Heartbeats {
+    /// Loads what [`Self::judge`] reads into the CPU's cache. The misses of many services then
+    /// overlap, whereas those of one judgement follow each other.
+    pub(crate) fn prefetch(&self, context: &Context, services: &[ServiceIndex]) {
+        let (table, sessions) = (&context.observed.table, &context.observed.sessions);
+        for &service in services {
+            let index = sessions.row_index(service);
+            black_box((table.rows()[index].class(), table.clocks()[index].get()));
+            black_box((table.hosts()[index].ack_permit(), sessions.state(service)));
+            black_box(self.sweep.is_regular(service));
+            self.get(service).inspect(|known| known.prefetch());
+        }
+        let hosts = || services.iter().filter_map(|&service| self.host_of(service));
+        prefetch(&context.observed, hosts());
+        for host in hosts() {
+            black_box((
+                table.hosts()[host].is_replaced(),
+                self.hosts.get(host).is_some(),
+            ));
+        }
+        for host in hosts() {
+            black_box(self.hosts.services(host).next());
+        }
+    }
+
     /// Judges one service. `is_checked`: the links were read after its session had run out.
     pub(crate) fn judge(
         &mut self,
@@ -69,12 +97,12 @@ impl Heartbeats {
         let is_in_doubt = self.is_in_doubt(service, now, observed.table.rows(), &observed.sessions);
         // No beat of its own wakes a dead service whose sender returns at another address.
         let recheck = known.claim().map(|_| nanos(NAMESAKE_RECHECK));
-        let is_planned = known.memory.restart.until(newest.seq) > now;
+        let is_planned = known.details.restart.until(newest.seq) > now;
         let last_beat = Moment(newest.at);
         let interface = self.beat_interface(context, known, last_beat);
         let (mut silence, carried) =
             silence(context, (service, known), interface, newest, limits, now);
-        silence.restarts = known.memory.restart.is_announced_by(newest.seq);
+        silence.restarts = known.details.restart.is_announced_by(newest.seq);
         let answered = self
             .hosts
             .get(target)
@@ -132,7 +160,7 @@ impl Heartbeats {
         let known = self.get_mut(service)?;
         let is_from_peer = std::mem::take(&mut known.is_from_peer);
         known.forget_restart(before == State::Critical && after == State::Up, now);
-        observed.sessions.remember(service, &known.memory);
+        known.publish(service, &observed.sessions);
         known.is_hidden = is_hidden;
         if is_hidden {
             known.hidden = now;
@@ -173,7 +201,7 @@ impl Heartbeats {
         RegularBeats::new(known.target, row, newest, limits, now).filter(|_| {
             known.claim().is_none()
                 && known.rare.duplicate.is_none()
-                && known.memory.restart.until(newest.seq) == Moment(0)
+                && known.details.restart.until(newest.seq) == Moment(0)
                 && known.missing(row, 0) == known.lost(row)
         })
     }

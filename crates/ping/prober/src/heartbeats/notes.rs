@@ -18,20 +18,19 @@ impl Heartbeats {
     ) -> Option<Report> {
         let (identity, at) = (AgentNote::identity(message), arrival.at);
         let source = arrival.source.ip().to_canonical();
-        let mut namesakes = self.sources.namesakes(identity).peekable();
+        let mut namesakes = self.owners.namesakes(identity).peekable();
         let service = if namesakes.peek().is_some() {
             // A guess could show the reason of another host.
             namesakes.find(|&service| {
-                self.get(service).is_some_and(|known| {
-                    known.has_address(source) || known.memory.epoch == message.epoch
-                })
+                self.get(service)
+                    .is_some_and(|known| known.has_address(source) || known.epoch == message.epoch)
             })?
         } else {
             let beat = Message {
                 sent: identity[1],
                 ..*message
             };
-            self.find(&beat, source, at, rows, sessions)?
+            (self.owners).find(&beat, source, at, self.known.view(rows, sessions))?
         };
         let is_admitted = self.get(service)?.admits(source) || sessions.relays.contain(source);
         is_admitted.then_some(Report::Note {

@@ -1,22 +1,26 @@
 //! The session of one service: its policy, its sender, and its lost beats.
 
 use std::{
+    hint::black_box,
     net::{IpAddr, Ipv4Addr},
     sync::Arc,
     time::Duration,
 };
 
 use heartprobe_fleet::{BeatsFrom, Claim, ExpectedService, Service};
-use heartprobe_rows::engine::Arrival;
+use heartprobe_rows::{
+    engine::Arrival,
+    sessions::{Sessions, SharedDetails},
+};
 use heartprobe_time::{Moment, nanos};
 use heartprobe_verdicts::{
-    session::{RECHECK, SETTLED, Senders, SessionMemory, SilenceLimits},
+    session::{RECHECK, SETTLED, Senders, SilenceLimits},
     verdict::State,
 };
 use probe_common::{
     beat::BeatFate,
     host::AckPermit,
-    index::{InterfaceIndex, TargetIndex},
+    index::{InterfaceIndex, ServiceIndex, TargetIndex},
     row::{
         Row, WINDOW,
         session::{NewestBeat, is_later, sender_time},
@@ -51,8 +55,10 @@ pub(crate) struct ServiceSession {
     pub(super) address: Option<IpAddr>,
     /// When to check it next; 0: never.
     pub(super) next_check: Moment,
-    /// Shared with other threads, see [`Sessions::remember`](heartprobe_rows::sessions::Sessions::remember).
-    pub(crate) memory: Arc<SessionMemory>,
+    /// The epoch of its sender; 0: it has sent nothing yet.
+    pub(super) epoch: u32,
+    /// Other threads get these and the epoch by [`Self::publish`].
+    pub(super) details: SharedDetails,
     /// Whether its newest beat came from another monitor, and has not been judged yet.
     pub(crate) is_from_peer: bool,
     /// Whether the first beat of its session asked for an ack.
@@ -67,7 +73,8 @@ pub(crate) struct ServiceSession {
     /// Missing beats up to this number count as lost.
     pub(super) settled: u32,
     /// The number of the newest beat at an earlier check, and a time by which it had arrived.
-    pub(super) newest: (u32, Moment),
+    settling: u32,
+    settling_since: Moment,
     /// The newest beat at the last look, and how many in a row have been late since.
     pub(super) checked_seq: u32,
     pub(super) slow: u8,
@@ -112,7 +119,8 @@ impl ServiceSession {
             name: service.identity,
             address: None,
             next_check: Moment(0),
-            memory: Arc::default(),
+            epoch: 0,
+            details: SharedDetails::default(),
             is_from_peer: false,
             wants_acks: false,
             since: now,
@@ -120,7 +128,8 @@ impl ServiceSession {
             first_seq: 0,
             first_arrival: now,
             settled: 0,
-            newest: (0, Moment(0)),
+            settling: 0,
+            settling_since: Moment(0),
             checked_seq: 0,
             slow: 0,
             beats_before: 0,
@@ -130,12 +139,11 @@ impl ServiceSession {
 
     /// Continues the session that an earlier run of the monitor knew, at `now`. `row` has its newest beat, and `lost` beats
     /// were lost so far.
-    pub(super) fn resume(&mut self, memory: Arc<SessionMemory>, row: &Row, lost: u32, now: Moment) {
+    pub(super) fn resume(&mut self, row: &Row, lost: u32, now: Moment) {
         let newest = row.newest_beat();
-        self.memory = memory;
         (self.first_seq, self.first_arrival) = (newest.seq, Moment(newest.at));
         self.settled = newest.seq;
-        self.newest = (newest.seq, now);
+        (self.settling, self.settling_since) = (newest.seq, now);
         self.checked_seq = newest.seq;
         self.lost_before = lost;
         // The newest one has been counted.
@@ -146,6 +154,23 @@ impl ServiceSession {
             self.since = last;
             self.hidden = now;
         }
+    }
+
+    /// Shows other threads what is known of its senders.
+    pub(super) fn publish(&self, number: ServiceIndex, sessions: &Sessions) {
+        sessions.remember(number, self.epoch, &self.details);
+    }
+
+    /// Loads it into the CPU's cache.
+    #[inline]
+    pub(super) fn prefetch(&self) {
+        black_box((
+            self.arrival.is_some(),
+            self.name[0],
+            self.begun,
+            self.next_check,
+            self.slow,
+        ));
     }
 
     /// Returns whether the service's own sender may have this address.
@@ -230,7 +255,7 @@ impl ServiceSession {
         let last = Moment(newest.at).max(self.begun);
         let allowed = self.stricter_since.since(last);
         limits.timeout += allowed;
-        limits.announced = self.memory.restart.until(newest.seq).since(last);
+        limits.announced = self.details.restart.until(newest.seq).since(last);
         if state == State::Up {
             limits.overdue += allowed;
         }
@@ -240,15 +265,23 @@ impl ServiceSession {
     /// Returns the service's senders, updated from the newest beat in `row`, because the kernel receives most beats without notifying
     /// the prober.
     pub(super) fn senders(&mut self, row: &Row) -> &mut Senders {
-        let senders = &mut Arc::make_mut(&mut self.memory).senders;
+        let senders = &mut self.details.edit().senders;
         senders.remember(row.boot(), row.newest_beat().time);
         senders
+    }
+
+    /// Returns whether a beat is no replay. Unlike [`Self::senders`], it allocates nothing.
+    pub(super) fn admits_sender(&self, beat: &Message, row: &Row) -> bool {
+        let time = sender_time(beat.time);
+        let is_same_boot = beat.boot != 0 && beat.boot == row.boot();
+        self.details.senders.admit(beat.boot, time)
+            && (!is_same_boot || is_later(time, row.newest_beat().time))
     }
 
     /// Keeps the remembered time of the sender recent, because times that are 417 days apart
     /// compare in the wrong order. An update allocates, so most calls skip it.
     pub(super) fn follow_sender_time(&mut self, row: &Row) {
-        let latest = self.memory.senders.latest(row.boot());
+        let latest = self.details.senders.latest(row.boot());
         let limit = latest.wrapping_add(sender_time(nanos(MAX_SENDER_LAG)));
         if latest != 0 && is_later(row.newest_beat().time, limit) {
             self.senders(row);
@@ -329,7 +362,7 @@ impl ServiceSession {
         senders.remember(beat.boot, time);
         // The announcement is no sign that the service is back.
         if row.session() != 0 {
-            let restart = &mut Arc::make_mut(&mut self.memory).restart;
+            let restart = &mut self.details.edit().restart;
             restart.announce_for_other(beat.target, now);
         }
         BeatFate::Ok
@@ -338,7 +371,7 @@ impl ServiceSession {
     /// Begins the session of a sender, whose first beat arrived at `now`. `is_back`: it has sent beats before. Returns whether
     /// the service has restarted.
     pub(super) fn begin(&mut self, first: &Message, is_back: bool, row: &Row, now: Moment) -> bool {
-        let epoch = self.memory.epoch;
+        let epoch = self.epoch;
         let is_same = epoch == first.epoch;
         let is_another = !is_same && epoch != 0;
         let mut lost = self.missing(row, 0);
@@ -349,25 +382,25 @@ impl ServiceSession {
             let before = Some(first.seq - 1).filter(|&before| before < WINDOW);
             lost = lost.saturating_add(before.unwrap_or(0));
         }
-        let memory = Arc::make_mut(&mut self.memory);
+        // The row will lose the boot and the time of its last sender.
+        if row.boot() != 0 && (!is_same || row.boot() != first.boot) {
+            self.senders(row);
+        }
         if is_another {
-            memory.senders.retire(epoch);
+            self.details.edit().senders.retire(epoch);
         }
         if !is_same {
             self.since = if is_back { Moment(0) } else { now };
         }
-        *memory = SessionMemory {
-            epoch: first.epoch,
-            senders: std::mem::take(&mut memory.senders),
-            ..SessionMemory::default()
-        };
+        self.epoch = first.epoch;
+        self.details.keep_only_senders();
         if self.rare.stray_epoch == first.epoch {
             self.rare.edit().stray_until = Moment(0);
         }
         self.wants_acks = first.wants_ack();
         (self.first_seq, self.first_arrival) = (first.seq, now);
         self.settled = first.seq;
-        self.newest = (first.seq, now);
+        (self.settling, self.settling_since) = (first.seq, now);
         self.beats_before = row.received();
         self.lost_before = lost;
         if is_same || is_back {
@@ -380,27 +413,26 @@ impl ServiceSession {
 
     /// Returns whether its newest beat reported a failure.
     pub(crate) fn has_failed(&self, newest: NewestBeat) -> bool {
-        let failed = self.memory.failed;
+        let failed = self.details.failed;
         failed != 0 && failed == newest.seq
     }
 
     /// Forgets a restart that others have announced, if that is over at `now` or the service `is_back` after a silence.
     pub(crate) fn forget_restart(&mut self, is_back: bool, now: Moment) {
-        let mut restart = self.memory.restart;
+        let mut restart = self.details.restart;
         restart.forget(is_back, now);
-        if restart != self.memory.restart {
-            Arc::make_mut(&mut self.memory).restart = restart;
+        if restart != self.details.restart {
+            self.details.edit().restart = restart;
         }
     }
 
     /// Marks gaps as final if later beats arrived long enough before `now`.
     pub(crate) fn settle(&mut self, last: NewestBeat, now: Moment) {
-        let (seq, since) = self.newest;
         if now.since(Moment(last.at)) >= nanos(SETTLED) {
             self.settled = last.seq;
-        } else if now.since(since) >= nanos(SETTLED) {
-            self.settled = seq;
-            self.newest = (last.seq, now);
+        } else if now.since(self.settling_since) >= nanos(SETTLED) {
+            self.settled = self.settling;
+            (self.settling, self.settling_since) = (last.seq, now);
         }
     }
 
@@ -411,7 +443,7 @@ impl ServiceSession {
 
     /// Returns how many of its beats are missing, except for the latest `may_arrive`, which may still be in transit.
     pub(super) fn missing(&self, row: &Row, may_arrive: u32) -> u32 {
-        if self.memory.epoch == 0 {
+        if self.epoch == 0 {
             return 0;
         }
         let sent = row

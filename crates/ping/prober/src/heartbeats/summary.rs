@@ -38,7 +38,7 @@ impl Heartbeats {
         // A dead target may have answered its last ping, see `Policy::up_after`.
         let answers = ping_state.missed == 0 && ping_state.state != State::Dead;
         let check = &context.observed.table.hosts()[target];
-        for &service in &host.services {
+        for service in self.hosts.services(target) {
             // A service that was matched or adopted by address belongs to the host that is there now.
             let [sender, _] = sessions.row(rows, service).identity();
             if check.is_replaced() && !check.expects(sender as u32) {
@@ -50,7 +50,7 @@ impl Heartbeats {
             let at = Moment(newest.at);
             let known = self.get(service);
             let is_planned =
-                known.is_some_and(|known| known.memory.restart.until(newest.seq) != Moment(0));
+                known.is_some_and(|known| known.details.restart.until(newest.seq) != Moment(0));
             if is_planned && state != State::Dead && &*context.service_name(service) == AGENT {
                 summary.services.restarts = true;
             }

@@ -7,7 +7,11 @@ mod reloads;
 mod restarts;
 mod sweep;
 
-use std::{collections::HashMap, sync::mpsc::Receiver, time::Duration};
+use std::{
+    collections::{BTreeSet, HashMap},
+    sync::{Arc, mpsc::Receiver},
+    time::Duration,
+};
 
 use heartprobe_fleet::{
     Adopted, Fleet, Name, Target,
@@ -20,7 +24,7 @@ use heartprobe_verdicts::{
 };
 use probe_common::{
     beat::{Beat, BeatFate},
-    index::{InterfaceIndex, TargetIndex},
+    index::{InterfaceIndex, RowIndex, TargetIndex},
     siphash::{Key, identity},
     wire::{Kind, Message, Packet},
 };
@@ -240,7 +244,7 @@ fn restart_announced_by_another_sender_keeps_the_session() {
     let mut world = BeatWorld::new();
     let until = |world: &BeatWorld, seq| {
         let known = world.services.get(FIRST).unwrap();
-        known.memory.restart.until(seq).0 / SECOND
+        known.details.restart.until(seq).0 / SECOND
     };
     world.receive(beat(NAMES[0], 9, 1, 1), 9);
     let recorded = beat(NAMES[0], 4, 1, 0).with_restart(60_000);
@@ -300,7 +304,7 @@ fn ack_has_the_session_timeout_or_says_who_judges() {
         }]
         .into(),
     });
-    world.services.part = Arc::new(fleet).take_part(nobody, &mut Vec::new()).part;
+    world.services.owners.part = Arc::new(fleet).take_part(nobody, &mut Vec::new()).part;
     let other = beat([identity("elsewhere"), 1], 9, 1, 1).with_details();
     let (fate, ack) = world.answer(other, 9);
     assert_eq!((fate, ack), (BeatFate::Ok, Some(other.ack_elsewhere())));

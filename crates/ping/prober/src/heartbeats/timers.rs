@@ -18,7 +18,7 @@ const MAX_RECHECK: Duration = Duration::from_secs(5);
 impl Heartbeats {
     /// Schedules the next check of a service for `moment`.
     pub(super) fn schedule_check(&mut self, number: ServiceIndex, moment: Moment) {
-        if let Some(Some(known)) = self.known.get_mut(number.get()) {
+        if let Some(known) = self.known.get_mut(number) {
             known.next_check = moment;
             self.checks.push(Reverse((moment, number)));
             if let Expectation::Regular(beats) = self.sweep.expect(number, Expectation::Nothing) {

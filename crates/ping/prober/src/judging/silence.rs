@@ -1,5 +1,7 @@
 //! Applies what heartbeats, parents, witnesses and the check of the links say about a silence.
 
+use std::iter;
+
 use heartprobe_rows::{engine::Engine, in_flight::PingInFlight};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::{Outcome, PingState, State};
@@ -13,22 +15,30 @@ use crate::{
 /// How many due services one turn judges, so that pings go on when a million fall silent.
 const MAX_JUDGED: usize = 2048;
 
+/// How many services are loaded into the CPU's cache together.
+const PREFETCHED: usize = 32;
+
 impl Prober {
     /// Judges the services that have just opened a session or reported a failure. All beats until `read_until` have been read.
     pub(crate) fn judge_opened(&mut self, read_until: Moment) {
-        for service in self.heartbeats.take_opened(&self.context.fleet) {
-            self.judge_service(service, read_until, false);
-        }
+        let opened = self.heartbeats.take_opened(&self.context.fleet);
+        self.judge_services(&opened, read_until);
     }
 
     /// Judges the services that are due at `read_until`, until when all beats have been read.
     pub(crate) fn judge_sessions(&mut self, read_until: Moment) {
         self.heartbeats.sweep(&self.context, read_until);
-        for _ in 0..MAX_JUDGED {
-            let Some(service) = self.heartbeats.due(read_until) else {
-                break;
-            };
-            self.judge_service(service, read_until, false);
+        let due = iter::from_fn(|| self.heartbeats.due(read_until));
+        let due: Vec<_> = due.take(MAX_JUDGED).collect();
+        self.judge_services(&due, read_until);
+    }
+
+    fn judge_services(&mut self, services: &[ServiceIndex], now: Moment) {
+        for batch in services.chunks(PREFETCHED) {
+            self.heartbeats.prefetch(&self.context, batch);
+            for &service in batch {
+                self.judge_service(service, now, false);
+            }
         }
     }
 

@@ -64,7 +64,7 @@ impl LiveView<'_> {
         let knows_boot = host.class.pinged && host.answers() && boot != 0;
         let may_be_alias = service_on(host.index).is_some_and(|number| {
             sessions.state(number) == State::Unknown
-                && sessions.memory(number).is_none()
+                && !sessions.is_heard(number)
                 && (knows_boot || sessions.died_with_namesake(number))
         });
         if !may_be_alias {

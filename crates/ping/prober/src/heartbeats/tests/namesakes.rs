@@ -34,7 +34,7 @@ fn fleet(services: &[&str]) -> Fleet {
 
 fn list(world: &mut BeatWorld, services: &[&str]) {
     let fleet = fleet(services);
-    world.services.sources.shared_names = fleet.shared_names().clone();
+    world.services.owners.shared_names = fleet.shared_names().clone();
     for number in (0..services.len().max(2) as u32).map(ServiceIndex) {
         let service = fleet.service(number);
         world.set(number.0, service);
@@ -123,7 +123,7 @@ fn name_suffices_again_when_the_namesake_has_left() {
     list(&mut world, &["db"]);
     assert_eq!(world.receive(sent(9, 1), NAT), BeatFate::Ok);
     let entry = DirectoryChange::Insert(world.row(0).identity(), world.sessions.row_index(FIRST));
-    assert_eq!(world.services.directory.last(), Some(&entry));
+    assert_eq!(world.services.owners.directory.last(), Some(&entry));
 }
 
 #[test]

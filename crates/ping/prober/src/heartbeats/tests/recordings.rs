@@ -139,7 +139,7 @@ fn announced_restart_revives_nobody() {
     world.sessions.set_state(FIRST, State::Dead);
     assert_eq!(world.receive_at(bye, 1, 6_000), BeatFate::Ok);
     assert_eq!(world.row(0).session(), 0);
-    let restart = world.services.get(FIRST).unwrap().memory.restart;
+    let restart = world.services.get(FIRST).unwrap().details.restart;
     assert_eq!(restart, PlannedRestart::default());
     // Its next beat does.
     assert_eq!(
@@ -226,7 +226,7 @@ fn service_that_was_heard_by_name_is_not_revived_by_another_host_listed_at_its_a
         })
     });
     let fleet = Fleet::of_group("g", listed.to_vec());
-    world.services.shared_addresses = fleet.shared_addresses().clone();
+    world.services.owners.shared_addresses = fleet.shared_addresses().clone();
     let own = [identity("db-1"), 1];
     world.set(2, Some(&service(1, own)));
     assert_eq!(world.receive(beat(own, 9, 1, 1), 1), BeatFate::Ok);

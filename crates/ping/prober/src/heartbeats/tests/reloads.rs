@@ -215,8 +215,9 @@ impl ReloadWorld {
                 Class { group: 0, ..class }
             ));
             assert_eq!(row.class(), target.class);
-            if let Some(host) = self.prober.heartbeats.hosts.get(index) {
-                let services = host.services.iter().map(|&n| self.name_service(n));
+            let hosts = &self.prober.heartbeats.hosts;
+            if hosts.get(index).is_some() {
+                let services = hosts.services(index).map(|n| self.name_service(n));
                 note(format!("{who}: {:?}", services.collect::<BTreeSet<_>>()));
             }
         }
@@ -236,24 +237,14 @@ impl ReloadWorld {
         for target in due {
             note(format!("{} is pinged", self.name(target)));
         }
-        let services = &self.prober.heartbeats;
-        let names = services.names.services.iter().map(|entry| ("name", entry));
-        let aliases = services
-            .aliases
-            .services
-            .iter()
-            .map(|entry| ("alias", entry));
-        for (index, (who, &number)) in names.chain(aliases) {
-            note(format!("{index} {who:x?}: {}", self.name_service(number)));
+        for (index, hash, number) in self.prober.heartbeats.owners.entries() {
+            note(format!("{index} {hash:x}: {}", self.name_service(number)));
         }
         for (who, &row) in &self.directory {
             note(format!(
                 "kernel {who:x?}: {}",
                 self.name_service(service_of(row))
             ));
-        }
-        for &(key, number) in &services.addresses {
-            note(format!("address {key:x}: {}", self.name_service(number)));
         }
         lines
     }
