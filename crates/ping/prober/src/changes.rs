@@ -22,6 +22,11 @@ use super::{
 /// Changes for one turn of the loop: less than a millisecond.
 const STEPS: usize = 2048;
 
+/// Further changes for each beat that the last turn has read from the sockets. They take about twice
+/// as long as that beat. Senders repeat their beats until their services are placed, so in a start
+/// these repeats would otherwise take nearly all the time.
+const STEPS_PER_BEAT: usize = 16;
+
 /// A change for which the prober still has to take steps.
 enum Transition {
     /// A new fleet, and the steps to it from the one before.
@@ -39,6 +44,8 @@ pub(super) struct PendingChanges {
     /// The targets with services, in this fleet and in the previous one.
     beating: BeatTargets,
     beating_before: BeatTargets,
+    /// How many beats the sockets have had since the last steps.
+    pub(super) beats_read: usize,
 }
 
 impl Prober {
@@ -62,8 +69,9 @@ impl Prober {
 
     /// Takes the next steps to the newest fleet, as many as one turn has time for.
     pub(super) fn change(&mut self, now: Moment) {
+        let steps = STEPS + STEPS_PER_BEAT * std::mem::take(&mut self.changes.beats_read);
         let mut taken = 0;
-        while taken < STEPS {
+        while taken < steps {
             if let Some(step) = self.changes.steps.pop_front() {
                 taken += self.apply(step, now);
             } else if self.awaits_targets() {

@@ -203,6 +203,7 @@ impl Prober {
             &observed.table,
             &self.context.classes,
             &mut |beat, arrival| {
+                self.changes.beats_read += 1;
                 if AgentNote::is_in(beat.message()) {
                     let (note, sessions) = (beat.message(), &observed.sessions);
                     let report = self.heartbeats.receive_note(note, arrival, rows, sessions);
