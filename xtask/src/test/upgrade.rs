@@ -11,8 +11,11 @@ use anyhow::{Context as _, Result};
 use super::steps::{StepResult, TestRun};
 use crate::process;
 
-/// The commit of 0.7.0.
-const PREVIOUS_RELEASE: &str = "520dc0f01fda13c099ca087329a4df33dd86e367";
+/// The commit of 0.8.0.
+const PREVIOUS_RELEASE: &str = "013ae2011f996ba9d06b4f97b78627796642b970";
+
+/// The commit of 0.7.0, whose alert rules must keep working.
+const RELEASE_0_7_0: &str = "520dc0f01fda13c099ca087329a4df33dd86e367";
 
 /// The commit of 0.6.0, whose alert rules must keep working.
 const RELEASE_0_6_0: &str = "b2a52771736df1c78173dd69d2c80749bc19ae5a";
@@ -59,6 +62,7 @@ impl TestRun<'_> {
         process::run(self.cargo()?.args(super::BUILD_E2E.split(' ')))?;
         let rules = [
             export_rules(self.root, &commit)?,
+            export_rules(self.root, RELEASE_0_7_0)?,
             export_rules(self.root, RELEASE_0_6_0)?,
             export_rules(self.root, RELEASE_0_5_0)?,
             export_rules(self.root, RELEASE_0_4_0)?,
