@@ -1,5 +1,6 @@
-//! What users of a released version rely on works in every later build. The files in `compatibility/` come from the builds of commits
-//! a0978bf (0.1.0) and 3ca598b6 (0.2.0), and of 0.3.0: add to them, but change nothing that they have.
+//! What users of a released version rely on works in every later build. The files in
+//! `compatibility/` come from the builds of commits a0978bf (0.1.0), 3ca598b6 (0.2.0) and 013ae201
+//! (0.8.0), and of 0.3.0: add to them, but change nothing that they have.
 
 use std::{
     fs,
@@ -224,6 +225,49 @@ fn released_metrics_are_documented() {
         let row = agent.split_once(&format!("| `{metric}` |"));
         let (_, row) = row.unwrap_or_else(|| panic!("{metric} is gone"));
         assert_names(&metric, &labels, row.split_once('|').unwrap().0);
+    }
+}
+
+/// Returns the schema of a field of the object that `schema` describes, or of the objects that it
+/// holds as a list or a map.
+fn field_schema<'a>(description: &'a Value, schema: &'a Value, name: &str) -> Option<&'a Value> {
+    let reference = schema["$ref"].as_str();
+    let referenced = reference.and_then(|path| description.pointer(path.trim_start_matches('#')));
+    let combined = ["allOf", "anyOf", "oneOf"]
+        .into_iter()
+        .filter_map(|key| schema[key].as_array())
+        .flatten();
+    let mut parts = referenced
+        .into_iter()
+        .chain(schema.get("items"))
+        .chain(schema.get("additionalProperties"))
+        .chain(combined);
+    schema["properties"]
+        .get(name)
+        .or_else(|| parts.find_map(|part| field_schema(description, part, name)))
+}
+
+/// The test `answers_are_as_described` holds `openapi.json` against real answers.
+#[test]
+fn released_api_fields_are_described() {
+    let description: Value =
+        serde_json::from_str(include_str!("../../../docs/openapi.json")).unwrap();
+    for (subject, fields) in promised("fields.txt") {
+        let words: Vec<&str> = subject.split(' ').collect();
+        let operation = &description["paths"][words[1]][words[0]];
+        let body = match words[2] {
+            "request" => &operation["requestBody"],
+            status => &operation["responses"][status],
+        };
+        let mut object = &body["content"]["application/json"]["schema"];
+        for parent in &words[3..] {
+            object = field_schema(&description, object, parent)
+                .unwrap_or_else(|| panic!("{subject}: {parent} is gone"));
+        }
+        for field in fields {
+            let schema = field_schema(&description, object, &field);
+            assert!(schema.is_some(), "{subject}: {field} is gone");
+        }
     }
 }
 
