@@ -134,6 +134,7 @@ pub fn assert_continued(recording: &Recording) {
     assert!(scrape.pongs("198.19.3.2") > Some(190), "counters go on");
     for complaint in [
         "incident opened",
+        "cannot read",
         "cannot use",
         "set aside",
         "too old",
