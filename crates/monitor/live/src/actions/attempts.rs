@@ -55,7 +55,18 @@ impl<'a> Attempts<'a> {
             }
         }
         all.sort_by_key(|attempts| attempts.last);
+        // The text of a successful drain names no rule, so one rule stands for all.
+        let drains = all.iter().filter(|attempts| attempts.has_drained());
+        let widest = drains.max_by_key(|attempts| attempts.hosts.len());
+        let kept_rule = widest.map(|attempts| attempts.first.rule.clone());
+        all.retain(|attempts| {
+            !attempts.has_drained() || kept_rule.as_ref() == Some(&attempts.first.rule)
+        });
         all
+    }
+
+    fn has_drained(&self) -> bool {
+        self.first.method == ActionMethod::Drain && !self.has_failed()
     }
 
     fn new(first: &'a ActionRecord) -> Self {

@@ -210,6 +210,30 @@ fn host_whose_drain_has_failed_does_not_count_as_drained() {
 }
 
 #[test]
+fn page_mentions_the_drains_of_several_rules_once() {
+    let board = board(&[(1, Drain, Started)]);
+    let add = |name: &str, second: i64, rule: &str, step: ActionStep| {
+        board.log.add(ActionRecord {
+            rule: rule.to_owned(),
+            ..record(name, second, Drain, step)
+        });
+    };
+    add("a", 2, "dns", Started);
+    assert_eq!(tried(&board, &outage_of(&["a"])), "drained at 04:26:42");
+    add("b", 3, "drain", Started);
+    add("a", 4, "nginx", Started);
+    assert_eq!(
+        tried(&board, &outage_of(&["a", "b"])),
+        "2 hosts drained at 04:26:43"
+    );
+    add("a", 5, "nginx", Failed);
+    assert_eq!(
+        tried(&board, &outage_of(&["a"])),
+        "drained; rule nginx failed (exit 255) at 04:26:44"
+    );
+}
+
+#[test]
 fn page_for_a_group_has_its_hosts_and_a_mild_incident_claims_nothing() {
     let (board, mut incident) = (board(&[(60, Command, Started)]), outage_of(&[]));
     assert_eq!(tried(&board, &incident), "");
