@@ -1,4 +1,4 @@
-# Configuration of the agent. Check it:         sudo -u heartprobe heartprobe agent --check --config.file agent.yml
+# Configuration of the agent. Check it:         heartprobe agent --check --config.file agent.yml
 # All keys, with units, ranges and defaults:   docs/agent.md
 
 # The fleet's key, a copy of the monitor's. File names are relative to this file.
@@ -37,9 +37,6 @@ monitors:
 
 # Report a failed check to the monitors at once, in place of waiting for the session timeout. Also possible for single services.
 #report: at-once
-
-# Send the first line of a failed check's output to the monitors, unencrypted. Also possible for single services.
-#output: on
 
 # The services of this host. The agent sends heartbeats for those that work, and its own as the service named agent.
 services:
