@@ -65,6 +65,8 @@ fn until_state(daemon: &Daemon<'_>, target: &str, state: State) {
 
 pub fn printed(namespace: &Namespace, arguments: &str) -> String {
     let output = namespace.enter(|| heartprobe().args(arguments.split(' ')).output().unwrap());
+    // A test that fails for a missing text must show why it is missing.
+    eprint!("{}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).unwrap()
 }
 
