@@ -2,7 +2,7 @@
 
 use heartprobe_daemon::RAW_FRAMES_FROM;
 
-const BYTES_PER_SERVICE: usize = 600;
+const BYTES_PER_SERVICE: usize = 500;
 
 /// The CPU time of a heartbeat with its ack, s.
 const BY_EBPF: f64 = 1.5e-6;
@@ -30,11 +30,11 @@ fn cost_is_told_once_it_is_noticeable() {
     assert_eq!(describe(100, 20.0), None);
     let of_small = describe(10_000, 2_000.0).unwrap();
     assert!(
-        of_small.ends_with("6 MB, and up to 2 % of a core"),
+        of_small.ends_with("5 MB, and up to 2 % of a core"),
         "{of_small}"
     );
     let of_large = describe(1_000_000, 200_000.0).unwrap();
-    for part in ["600 MB", "30 % of a core", "200 % of one thread"] {
+    for part in ["500 MB", "30 % of a core", "200 % of one thread"] {
         assert!(of_large.contains(part), "{of_large}");
     }
 }
