@@ -19,12 +19,12 @@ use super::{
     share::{BeatTargets, ProberShare},
 };
 
-/// Changes for one turn of the loop: less than a millisecond.
+/// The fewest changes for one turn of the loop. They take a millisecond or two.
 const STEPS: usize = 2048;
 
-/// Further changes for each beat that the last turn has read from the sockets. They take about twice
-/// as long as that beat. Senders repeat their beats until their services are placed, so in a start
-/// these repeats would otherwise take nearly all the time.
+/// Further changes for each beat that the last turn has read from the sockets. Senders repeat their
+/// beats until their services are placed, so in a start these repeats would otherwise take nearly
+/// all the time. With full sockets, the changes of a turn take about 75 ms.
 const STEPS_PER_BEAT: usize = 16;
 
 /// A change for which the prober still has to take steps.

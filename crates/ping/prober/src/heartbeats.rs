@@ -20,7 +20,11 @@ mod sweep;
 mod timers;
 mod warnings;
 
-use std::{cmp::Reverse, collections::BinaryHeap, net::IpAddr};
+use std::{
+    cmp::Reverse,
+    collections::{BinaryHeap, VecDeque},
+    net::IpAddr,
+};
 
 use heartprobe_fleet::{BeatSources, Fleet, Service, UnknownServices};
 use heartprobe_rows::sessions::Sessions;
@@ -57,6 +61,9 @@ pub(super) struct Heartbeats {
     known: KnownServices,
     owners: BeatOwners,
     checks: BinaryHeap<Reverse<(Moment, ServiceIndex)>>,
+    /// The services that await a check since they were placed, with that time. Timers come first,
+    /// so that a million placed services delay no verdict.
+    placed: VecDeque<(Moment, ServiceIndex)>,
     sweep: Sweep,
     /// The interfaces by which beats have arrived at the sockets.
     interfaces: Vec<InterfaceIndex>,
@@ -193,8 +200,9 @@ impl Heartbeats {
         self.known.get_mut(number)
     }
 
-    /// Adds, changes or removes one service at `now`; `host` is the address of its target. Numbers can come in any order: an
-    /// identity that another service has taken over stays with that one.
+    /// Adds, changes or removes one service at `now`, with the address and the class of its target.
+    /// Numbers can come in any order: an identity that another service has taken over stays with
+    /// that one.
     fn set(
         &mut self,
         number: ServiceIndex,
@@ -227,7 +235,7 @@ impl Heartbeats {
                 self.set_address(number, address, rows, sessions);
             }
         }
-        self.schedule_check(number, now);
+        self.check_placed(number, now);
     }
 
     fn add(

@@ -161,7 +161,7 @@ impl Heartbeats {
         let is_from_peer = std::mem::take(&mut known.is_from_peer);
         known.forget_restart(before == State::Critical && after == State::Up, now);
         known.publish(service, &observed.sessions);
-        known.is_hidden = is_hidden;
+        (known.is_hidden, known.is_newly_placed) = (is_hidden, false);
         if is_hidden {
             known.hidden = now;
         }

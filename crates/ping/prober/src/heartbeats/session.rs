@@ -35,6 +35,7 @@ use crate::interruptions::BeatRhythm;
 const MAX_SENDER_LAG: Duration = Duration::from_hours(24);
 
 /// One service.
+#[expect(clippy::struct_excessive_bools, reason = "they are independent facts")]
 pub(crate) struct ServiceSession {
     pub(crate) target: TargetIndex,
     expected: Arc<ExpectedService>,
@@ -55,6 +56,8 @@ pub(crate) struct ServiceSession {
     pub(super) address: Option<IpAddr>,
     /// When to check it next; 0: never.
     pub(super) next_check: Moment,
+    /// Whether it has been placed since its last check.
+    pub(super) is_newly_placed: bool,
     /// The epoch of its sender; 0: it has sent nothing yet.
     pub(super) epoch: u32,
     /// Other threads get these and the epoch by [`Self::publish`].
@@ -119,6 +122,7 @@ impl ServiceSession {
             name: service.identity,
             address: None,
             next_check: Moment(0),
+            is_newly_placed: false,
             epoch: 0,
             details: SharedDetails::default(),
             is_from_peer: false,

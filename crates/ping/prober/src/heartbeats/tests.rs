@@ -541,8 +541,7 @@ fn removed_service_is_unknown_and_its_number_starts_anew() {
         BeatFate::Stranger
     );
     assert_eq!(world.sessions.restarts(FIRST), 0);
-    let host = world.services.hosts.get(TargetIndex(0)).unwrap();
-    assert_eq!(host.services[..], [OTHER]);
+    assert!(world.services.hosts.services(TargetIndex(0)).eq([OTHER]));
     world.set(0, Some(&service(1, [11, 3])));
     assert_eq!(world.row(0).received(), 0);
     assert_eq!(world.receive(beat([11, 3], 3, 1, 4), 9), BeatFate::Ok);
@@ -552,6 +551,15 @@ fn removed_service_is_unknown_and_its_number_starts_anew() {
         BeatFate::Ok,
         "who stays, stays"
     );
+}
+
+#[test]
+fn timer_does_not_wait_for_the_checks_of_placed_services() {
+    let mut world = BeatWorld::new();
+    let services = &mut world.services;
+    services.schedule_check(OTHER, Moment(40));
+    let due: Vec<_> = std::iter::from_fn(|| services.due(Moment(40))).collect();
+    assert_eq!(due, [OTHER, FIRST, ServiceIndex(2)]);
 }
 
 #[test]

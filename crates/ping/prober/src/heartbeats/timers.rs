@@ -21,9 +21,23 @@ impl Heartbeats {
         if let Some(known) = self.known.get_mut(number) {
             known.next_check = moment;
             self.checks.push(Reverse((moment, number)));
-            if let Expectation::Regular(beats) = self.sweep.expect(number, Expectation::Nothing) {
-                known.checked_seq = beats.seq;
-            }
+            self.take_from_sweep(number);
+        }
+    }
+
+    /// Has a service checked that was placed at `now`. Until then, its timer or the sweep stay.
+    pub(super) fn check_placed(&mut self, number: ServiceIndex, now: Moment) {
+        if let Some(known) = self.known.get_mut(number) {
+            known.is_newly_placed = true;
+            self.placed.push_back((now, number));
+        }
+    }
+
+    fn take_from_sweep(&mut self, number: ServiceIndex) {
+        if let Expectation::Regular(beats) = self.sweep.expect(number, Expectation::Nothing)
+            && let Some(known) = self.known.get_mut(number)
+        {
+            known.checked_seq = beats.seq;
         }
     }
 
@@ -61,10 +75,28 @@ impl Heartbeats {
     /// Frees the memory that the timers of a start or of a mass failure have left.
     pub(crate) fn shrink(&mut self) {
         self.checks.shrink_to(2 * self.checks.len());
+        self.placed.shrink_to(2 * self.placed.len());
     }
 
     /// Returns the next service that is due at `now`.
     pub(crate) fn due(&mut self, now: Moment) -> Option<ServiceIndex> {
+        self.due_by_timer(now).or_else(|| self.due_as_placed(now))
+    }
+
+    fn due_as_placed(&mut self, now: Moment) -> Option<ServiceIndex> {
+        loop {
+            let (_, number) = self.placed.pop_front_if(|&mut (at, _)| at <= now)?;
+            if let Some(known) = self.get_mut(number)
+                && std::mem::take(&mut known.is_newly_placed)
+            {
+                known.next_check = Moment(0);
+                self.take_from_sweep(number);
+                return Some(number);
+            }
+        }
+    }
+
+    fn due_by_timer(&mut self, now: Moment) -> Option<ServiceIndex> {
         while let Some(&Reverse((moment, number))) = self.checks.peek() {
             if moment > now {
                 return None;
@@ -74,7 +106,7 @@ impl Heartbeats {
             if let Some(known) = self.get_mut(number)
                 && known.next_check == moment
             {
-                known.next_check = Moment(0);
+                (known.next_check, known.is_newly_placed) = (Moment(0), false);
                 return Some(number);
             }
         }
@@ -83,6 +115,8 @@ impl Heartbeats {
 
     /// Returns when the next service is due.
     pub(crate) fn next_check(&self) -> Option<Moment> {
-        self.checks.peek().map(|&Reverse((moment, _))| moment)
+        let timer = self.checks.peek().map(|&Reverse((moment, _))| moment);
+        let placed = self.placed.front().map(|&(moment, _)| moment);
+        timer.into_iter().chain(placed).min()
     }
 }
