@@ -55,13 +55,14 @@ impl<'a> Attempts<'a> {
             }
         }
         all.sort_by_key(|attempts| attempts.last);
-        // The text of a successful drain names no rule, so one rule stands for all.
-        let drains = all.iter().filter(|attempts| attempts.has_drained());
-        let widest = drains.max_by_key(|attempts| attempts.hosts.len());
-        let kept_rule = widest.map(|attempts| attempts.first.rule.clone());
-        all.retain(|attempts| {
-            !attempts.has_drained() || kept_rule.as_ref() == Some(&attempts.first.rule)
-        });
+        // The text of a successful drain names no rule, so the latest one counts the hosts of all.
+        if let Some(latest) = all.iter().rposition(Self::has_drained) {
+            let earlier = all.extract_if(..latest, |attempts| attempts.has_drained());
+            let hosts: Vec<_> = earlier.flat_map(|attempts| attempts.hosts).collect();
+            if let Some(drain) = all.iter_mut().find(|attempts| attempts.has_drained()) {
+                drain.hosts.extend(hosts);
+            }
+        }
         all
     }
 

@@ -220,11 +220,11 @@ fn page_mentions_the_drains_of_several_rules_once() {
     };
     add("a", 2, "dns", Started);
     assert_eq!(tried(&board, &outage_of(&["a"])), "drained at 04:26:42");
-    add("b", 3, "drain", Started);
+    add("b", 3, "other-group", Started);
     add("a", 4, "nginx", Started);
     assert_eq!(
         tried(&board, &outage_of(&["a", "b"])),
-        "2 hosts drained at 04:26:43"
+        "2 hosts drained at 04:26:44"
     );
     add("a", 5, "nginx", Failed);
     assert_eq!(
