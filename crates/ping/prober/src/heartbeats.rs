@@ -61,9 +61,11 @@ pub(super) struct Heartbeats {
     known: KnownServices,
     owners: BeatOwners,
     checks: BinaryHeap<Reverse<(Moment, ServiceIndex)>>,
-    /// The services that await a check since they were placed, with that time. Timers come first,
-    /// so that a million placed services delay no verdict.
+    /// The services that await a check since they were placed, with that time. Timers get most
+    /// turns, so that a million placed services delay no verdict.
     placed: VecDeque<(Moment, ServiceIndex)>,
+    /// How many timers have been served since `placed` had its turn.
+    timers_in_a_row: u8,
     sweep: Sweep,
     /// The interfaces by which beats have arrived at the sockets.
     interfaces: Vec<InterfaceIndex>,

@@ -563,6 +563,18 @@ fn timer_does_not_wait_for_the_checks_of_placed_services() {
 }
 
 #[test]
+fn placed_services_are_checked_although_a_timer_is_always_due() {
+    let mut world = BeatWorld::new();
+    let services = &mut world.services;
+    let due = (40..100).filter_map(|now| {
+        services.schedule_check(OTHER, Moment(now));
+        services.due(Moment(now))
+    });
+    let placed: Vec<_> = due.filter(|&service| service != OTHER).collect();
+    assert_eq!(placed, [FIRST, ServiceIndex(2)]);
+}
+
+#[test]
 fn each_service_is_checked_once_when_due() {
     let mut world = BeatWorld::new();
     let services = &mut world.services;

@@ -15,6 +15,9 @@ const POLL_SPACING: Duration = Duration::from_micros(20);
 /// The longest time between two polls of one silent service.
 const MAX_RECHECK: Duration = Duration::from_secs(5);
 
+/// A placed service is checked after so many timers, so that an overload cannot hide its silence.
+const MAX_TIMERS_IN_A_ROW: u8 = 15;
+
 impl Heartbeats {
     /// Schedules the next check of a service for `moment`.
     pub(super) fn schedule_check(&mut self, number: ServiceIndex, moment: Moment) {
@@ -80,7 +83,14 @@ impl Heartbeats {
 
     /// Returns the next service that is due at `now`.
     pub(crate) fn due(&mut self, now: Moment) -> Option<ServiceIndex> {
-        self.due_by_timer(now).or_else(|| self.due_as_placed(now))
+        if self.timers_in_a_row < MAX_TIMERS_IN_A_ROW
+            && let Some(number) = self.due_by_timer(now)
+        {
+            self.timers_in_a_row += 1;
+            return Some(number);
+        }
+        self.timers_in_a_row = 0;
+        self.due_as_placed(now).or_else(|| self.due_by_timer(now))
     }
 
     fn due_as_placed(&mut self, now: Moment) -> Option<ServiceIndex> {
