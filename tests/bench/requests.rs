@@ -22,8 +22,9 @@ const BALANCERS: [(Balancer, &str); 5] = [
 /// Hosts of a limited capacity cannot be shared, so each of these gets its own shop.
 const LOADED_BALANCERS: usize = 2;
 
-/// The loads, as percentages of the capacity.
-const LOADS: [u32; 2] = [60, 85];
+/// The loads, as percentages of the capacity, each with HAProxy's `maxconn`. A host works off five
+/// requests in half of the check's timeout.
+const LOADS: [(u32, Option<u32>); 3] = [(60, None), (85, None), (85, Some(5))];
 
 /// Long enough for a dead host to page.
 const LENGTH: Duration = Duration::from_secs(170);
@@ -65,22 +66,25 @@ fn without_limit() {
 fn under_load() {
     let (balancers, names): (Vec<_>, Vec<_>) =
         BALANCERS[..LOADED_BALANCERS].iter().copied().unzip();
-    let mut table = table::new(&[&["event", "load"][..], &names, &["requests each"]].concat());
-    let rows = ShopEvent::UNDER_LOAD
-        .iter()
-        .flat_map(|event| LOADS.map(|load| (event, load)));
-    let shops = rows.clone().flat_map(|(&(event, _), load)| {
+    let conditions = ["event", "load", "maxconn"];
+    let mut table = table::new(&[&conditions[..], &names, &["requests each"]].concat());
+    let rows = ShopEvent::UNDER_LOAD.iter().flat_map(|&(event, name)| {
+        LOADS.map(|(load, max_connections)| (event, name, load, max_connections))
+    });
+    let shops = rows.clone().flat_map(|(event, _, load, max_connections)| {
         let plan = ShopPlan {
             load: Some(load),
+            max_connections,
             ..event.plan()
         };
         balancers
             .chunks(1)
             .map(move |balancer| (event, plan, balancer))
     });
-    for (((_, name), load), shops) in rows.zip(play_all(shops).chunks(LOADED_BALANCERS)) {
+    for ((_, name, load, limit), shops) in rows.zip(play_all(shops).chunks(LOADED_BALANCERS)) {
         let figures = shops.iter().map(|figures| figures[0]).chain([shops[0][1]]);
-        let row = [(*name).to_owned(), format!("{load} %")].into_iter();
+        let limit = limit.map(|limit| limit.to_string()).unwrap_or_default();
+        let row = [name.to_owned(), format!("{load} %"), limit].into_iter();
         table.add_row(row.chain(figures.map(|figure| figure.to_string())));
     }
     println!("Failed requests, with hosts that serve ten requests a second:\n\n{table}\n");

@@ -71,6 +71,11 @@ impl Balancer {
 
     fn haproxy(self, plan: &ShopPlan) -> String {
         let mut backend = plan.without_other_hosts(&guide::block("services", "backend web"));
+        if let Some(limit) = plan.max_connections {
+            backend = backend
+                .replace("roundrobin", "leastconn")
+                .replace("weight 100", &format!("weight 100 maxconn {limit}"));
+        }
         if self != Self::Haproxy {
             let lines = backend.lines().filter(|line| {
                 ["agent-check", "expect", "backup"]

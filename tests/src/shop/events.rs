@@ -83,6 +83,7 @@ impl ShopEvent {
         ShopPlan {
             is_pair: self == Self::FailureBesideWindow,
             load: None,
+            max_connections: None,
             ships_logs: self == Self::DeadlockWithoutLogServer,
             has_rack: self == Self::DeadSwitchBesideFlapping,
         }
