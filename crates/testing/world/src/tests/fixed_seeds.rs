@@ -1,4 +1,4 @@
-//! The seeds and the long timelines that CI plays. They are several tests, to use several cores.
+//! The seeds and the long timelines of `--only seeds`. Several tests use several cores.
 
 use super::play_timelines;
 use crate::{check::Promise, scenario::Scenario, search::Trial};
