@@ -81,15 +81,15 @@ pub(super) fn find_targets(
 fn possible_duplicates(targets: &[ConfiguredTarget]) -> Vec<u32> {
     let state = RandomState::default();
     let hash = |target: &ConfiguredTarget| state.hash_one((target.host.id(), target.port));
-    let mut seen: HashSet<u64> = HashSet::default();
-    let repeated: HashSet<u64> = targets
-        .iter()
-        .map(hash)
-        .filter(|&key| !seen.insert(key))
-        .collect();
+    let repeated = repeated_hashes(targets.iter().map(hash));
     (0..targets.len() as u32)
         .filter(|&number| repeated.contains(&hash(&targets[number as usize])))
         .collect()
+}
+
+fn repeated_hashes(hashes: impl Iterator<Item = u64>) -> HashSet<u64> {
+    let mut seen = HashSet::default();
+    hashes.filter(|&hash| !seen.insert(hash)).collect()
 }
 
 /// Reports services that have the same name and host, since a beat identifies its service by these two alone.
@@ -101,10 +101,7 @@ pub(super) fn find_services(targets: &[ConfiguredTarget], classes: &[Class], pro
     // Few targets share a host, and a map of all services would take a second for each million.
     let (state, targets) = (RandomState::default(), targets.iter().filter(has_services));
     let hash = |target: &ConfiguredTarget| state.hash_one(target.beat_host());
-    let mut hashes: Vec<u64> = targets.clone().map(hash).collect();
-    hashes.sort_unstable();
-    let pairs = hashes.windows(2).filter(|pair| pair[0] == pair[1]);
-    let shared: HashSet<u64> = pairs.map(|pair| pair[0]).collect();
+    let shared = repeated_hashes(targets.clone().map(hash));
     let mut known: HashMap<_, Place> = HashMap::default();
     for target in targets.filter(|target| shared.contains(&hash(target))) {
         for service in classes[target.class.get()].services.iter() {
