@@ -57,11 +57,11 @@ impl<'a> Attempts<'a> {
         all.sort_by_key(|attempts| attempts.last);
         // The text of a successful drain names no rule, so the latest one counts the hosts of all.
         if let Some(latest) = all.iter().rposition(Self::has_drained) {
-            let earlier = all.extract_if(..latest, |attempts| attempts.has_drained());
-            let hosts: Vec<_> = earlier.flat_map(|attempts| attempts.hosts).collect();
-            if let Some(drain) = all.iter_mut().find(|attempts| attempts.has_drained()) {
-                drain.hosts.extend(hosts);
-            }
+            let drains = all.iter().filter(|attempts| attempts.has_drained());
+            let hosts = drains.flat_map(|attempts| attempts.hosts.iter().copied());
+            all[latest].hosts = hosts.collect();
+            all.extract_if(..latest, |attempts| attempts.has_drained())
+                .for_each(drop);
         }
         all
     }
