@@ -65,6 +65,12 @@ impl<'a> ServicesView<'a> {
         self.sessions.row(self.rows, number)
     }
 
+    /// Returns whether a service is configured with this identity.
+    #[inline]
+    pub(super) fn has_name(self, number: ServiceIndex, identity: [u64; 2]) -> bool {
+        self.get(number).is_some_and(|known| known.name == identity)
+    }
+
     /// Returns the address of a service's host, if beats from there with the identity in its row
     /// need no attribution. Those of namesakes and of renamed hosts always do.
     pub(super) fn certain_source(self, number: ServiceIndex) -> Option<IpAddr> {

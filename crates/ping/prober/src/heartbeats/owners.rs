@@ -68,11 +68,7 @@ impl BeatOwners {
     /// Returns the service that is configured with this identity.
     fn by_name(&self, identity: [u64; 2], services: ServicesView<'_>) -> Option<ServiceIndex> {
         let mut candidates = self.names.candidates(identity);
-        candidates.find(|&number| {
-            services
-                .get(number)
-                .is_some_and(|known| known.name == identity)
-        })
+        candidates.find(|&number| services.has_name(number, identity))
     }
 
     /// Returns the service that was found by its address, and whose sender has this identity.
@@ -227,10 +223,7 @@ impl BeatOwners {
         services: ServicesView<'_>,
     ) {
         let row = services.row(number);
-        if services
-            .get(number)
-            .is_some_and(|known| known.name == identity)
-        {
+        if services.has_name(number, identity) {
             self.drop_alias(number, services);
         } else if row.identity() != identity {
             if let Some(other) = self.by_alias(identity, services) {

@@ -140,11 +140,7 @@ impl BeatOwners {
         let first = self.namesakes(identity).next()?;
         let listed = (self.at(source, identity[1], services))
             .chain(self.sources.at(source, identity[1]))
-            .find(|&number| {
-                services
-                    .get(number)
-                    .is_some_and(|known| known.name == identity)
-            });
+            .find(|&number| services.has_name(number, identity));
         let has_service = self.shared_names.has_service_at(identity, source);
         if listed.is_some() || has_service == Some(true) {
             return Some(NamesakeMatch::Listed(listed));
