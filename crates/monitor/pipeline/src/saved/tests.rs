@@ -320,8 +320,10 @@ async fn sessions_survive_a_restart() {
         .row(live.observed.table.rows(), services[1])
         .newest_beat();
     assert_eq!((newest.at, newest.seq), (0, 41));
-    assert_eq!(newest.time, sender_time(now.0));
-    assert_eq!(live.observed.sessions.epoch(services[1]), 9);
+    let sessions = &live.observed.sessions;
+    let boot = sessions.row(live.observed.table.rows(), services[1]).boot();
+    assert_eq!((boot, newest.time), (5, sender_time(now.0)));
+    assert_eq!(sessions.epoch(services[1]), 9);
 }
 
 #[tokio::test]
