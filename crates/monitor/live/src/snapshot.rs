@@ -73,6 +73,7 @@ pub struct Live {
     senders: FleetCache<Vec<u64>>,
     /// How many hosts of the whole fleet have each service.
     pub(crate) service_sizes: FleetCache<ServiceSizes>,
+    /// The totals of `service_sizes`. They are cached apart, because they need no service's name.
     pub(crate) services_per_group: FleetCache<Vec<u64>>,
     /// Counts the whole fleet.
     pub(crate) whole_counter: StateCounter,

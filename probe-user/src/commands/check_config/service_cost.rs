@@ -1,4 +1,5 @@
-//! What a large fleet's services cost the monitor: the figures of `docs/performance.md`, rounded up.
+//! What a large fleet's services cost the monitor. The figures are those of `docs/performance.md`,
+//! rounded up.
 
 use heartprobe_daemon::RAW_FRAMES_FROM;
 

@@ -274,7 +274,7 @@ impl ServiceSession {
         senders
     }
 
-    /// Returns whether a beat is no replay. Unlike [`Self::senders`], it allocates nothing.
+    /// Returns false for a replayed beat. Unlike [`Self::senders`], it does not allocate.
     pub(super) fn admits_sender(&self, beat: &Message, row: &Row) -> bool {
         let time = sender_time(beat.time);
         let is_same_boot = beat.boot != 0 && beat.boot == row.boot();

@@ -28,7 +28,7 @@ impl Heartbeats {
         }
     }
 
-    /// Has a service checked that was placed at `now`. Until then, its timer or the sweep stay.
+    /// Queues a check of a service that was placed at `now`. Its timer and the sweep still apply.
     pub(super) fn check_placed(&mut self, number: ServiceIndex, now: Moment) {
         if let Some(known) = self.known.get_mut(number) {
             known.is_newly_placed = true;

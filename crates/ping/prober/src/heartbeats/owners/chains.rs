@@ -10,8 +10,10 @@ use probe_common::index::ServiceIndex;
 /// Only so many low bits of a hash choose its chain.
 pub(super) const CHAIN_BITS: u32 = 22;
 
-/// The values of `Link::next` that are no service.
+/// Ends a chain.
 const END: u32 = u32::MAX;
+
+/// The `ChainLink::next` of a service that is not in the index.
 const UNLINKED: u32 = u32::MAX - 1;
 
 /// A multimap from hashes to services. Each service has at most one hash.
