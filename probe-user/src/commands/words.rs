@@ -1,7 +1,7 @@
 //! Wording that several commands share.
 
 use heartprobe_incidents::text;
-use heartprobe_live::actions::effects::ActionEffect;
+use heartprobe_live::action_reports::ActionEffect;
 use jiff::{Timestamp, ZonedDateTime};
 
 /// Returns a number with its noun, such as `1 group` or `2 groups`.

@@ -1,4 +1,4 @@
-//! Fills the [log of actions](heartprobe_live::actions::log), saves it, and shares it with the
+//! Fills the [log of actions](crate::board::log), saves it, and shares it with the
 //! other monitors. It is a feature of its own, because agents restart services without any rule.
 
 pub mod recorder;
@@ -15,16 +15,13 @@ use std::{
 use clap::ArgMatches;
 use heartprobe_cluster::topic::Topic;
 use heartprobe_feature::{Feature, FeatureConfig, LocalBoxFuture, MonitorHandle};
-use heartprobe_live::{
-    actions::{ActionBoard, record::ActionRecord},
-    agent_restarts::AgentRestarts,
-    snapshot::Live,
-};
+use heartprobe_live::{agent_restarts::AgentRestarts, snapshot::Live};
 use heartprobe_os::supervisor::{self, Duty};
 use heartprobe_web::Routes;
 use tokio::task::JoinSet;
 
 use self::topic::SharedActions;
+use crate::board::{ActionBoard, record::ActionRecord};
 
 /// The feature.
 #[derive(Default)]
@@ -51,7 +48,7 @@ impl Feature for ActionHistory {
     }
 
     fn attach(&mut self, live: &Live, _config: &FeatureConfig) -> Option<Arc<dyn Topic>> {
-        self.board = live.actions.clone();
+        self.board = ActionBoard::attach(live);
         for record in std::mem::take(&mut self.saved) {
             self.board.log.add(record);
         }

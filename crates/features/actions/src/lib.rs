@@ -11,6 +11,7 @@
 //! | `kinds` | How is an order carried out: by a command, a webhook, DNS, a file or HAProxy? |
 //! | `director` | Which thread drives the rules, and hands values between these parts? |
 //! | `history` | What has been done, and how do a later run and other monitors learn of it? |
+//! | `board` | What do incidents, hosts and the list of events say of it? |
 //! | `api` | What can other programs ask, or hold, by HTTP? |
 //!
 //! The modules of `decision` and [`Orders`] are pure: they do no I/O and have no clock. The director has its
@@ -19,6 +20,7 @@
 #![forbid(unsafe_code)]
 
 mod api;
+mod board;
 mod config;
 mod decision;
 mod director;

@@ -4,18 +4,22 @@ use std::{
     any::Any,
     fmt::Debug,
     io,
+    ops::Range,
     sync::{Arc, Mutex, PoisonError},
 };
 
 use arc_swap::ArcSwap;
-use heartprobe_fleet::{Fleet, matchers::LabelMatchers};
+use heartprobe_fleet::{Fleet, TargetId, matchers::LabelMatchers};
 use heartprobe_incident_types::{Finding, FleetView, Headline, Incident, MeshFindings};
 use heartprobe_rows::key_id::KeyId;
+use probe_common::index::TargetIndex;
 use serde_json::{Map, Value};
 
 use crate::{
+    action_reports::{ActionEffect, HostAction, IncidentAction, LogPosition, TriedActions},
     delivery::Delivery,
     exposition::{parts::ScrapePart, text::Text},
+    incidents::IncidentBoard,
 };
 
 /// The hooks through which the monitor calls a feature. Probers never call them.
@@ -46,6 +50,50 @@ pub trait Extension: Debug + Send + Sync {
 
     /// Returns what has become of the messages that the feature sends about an open incident.
     fn deliveries(&self, _incident: &Incident) -> Vec<Delivery> {
+        Vec::new()
+    }
+
+    /// Sums up what the feature has tried for the hosts of an incident.
+    fn tried(&self, _incident: &Incident, _all: &IncidentBoard) -> Option<TriedActions> {
+        None
+    }
+
+    /// Returns what follows an incident's summary in Prometheus. Each new text is a new series.
+    fn alert_note(&self, _incident: &Incident, _all: &IncidentBoard) -> Option<String> {
+        None
+    }
+
+    /// Returns its rows of an incident's timeline, oldest first.
+    fn timeline(&self, _incident: &Incident, _all: &IncidentBoard) -> Vec<IncidentAction> {
+        Vec::new()
+    }
+
+    /// Returns what the feature does to a host now. `down_since` returns since when a service of
+    /// the host has not been up, ms since the Unix epoch.
+    fn effects_on(
+        &self,
+        _target: &TargetId,
+        _down_since: &dyn Fn(&str) -> Option<u64>,
+    ) -> Vec<ActionEffect> {
+        Vec::new()
+    }
+
+    /// Returns the wanted hosts that the feature has drained, in the order of their numbers.
+    fn drained(
+        &self,
+        _fleet: &Arc<Fleet>,
+        _is_wanted: &dyn Fn(TargetIndex) -> bool,
+    ) -> Vec<TargetIndex> {
+        Vec::new()
+    }
+
+    /// Returns up to `most` of its steps on wanted hosts for the list of events, newest first.
+    fn steps(
+        &self,
+        _range: Range<LogPosition>,
+        _is_wanted: &dyn Fn(&TargetId) -> bool,
+        _most: usize,
+    ) -> Vec<HostAction> {
         Vec::new()
     }
 

@@ -5,7 +5,7 @@
 
 #![forbid(unsafe_code)]
 
-pub mod actions;
+pub mod action_reports;
 pub mod agent_restarts;
 pub mod causes;
 pub mod check_failures;

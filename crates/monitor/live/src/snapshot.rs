@@ -8,6 +8,7 @@ use std::{
 
 use arc_swap::ArcSwap;
 use heartprobe_fleet::{Fleet, TargetId};
+use heartprobe_incident_types::Incident;
 use heartprobe_os::clock;
 use heartprobe_rows::{Observed, probers::ProberHealth, table::Table};
 use heartprobe_time::Moment;
@@ -17,7 +18,6 @@ use probe_common::{
 };
 
 use crate::{
-    actions::ActionBoard,
     causes::Causes,
     check_failures::CheckFailures,
     disputes::Disputes,
@@ -26,7 +26,7 @@ use crate::{
     flapping::Flapping,
     fleet_cache::FleetCache,
     identity::ClusterIdentity,
-    incidents::IncidentBoard,
+    incidents::{IncidentBoard, report::IncidentReport},
     maintenance::{Maintenance, TargetsInMaintenance},
     mass_failures::MassFailure,
     service_counts::ServiceSizes,
@@ -55,8 +55,6 @@ pub struct Live {
     pub last_whole_maintenance: ArcSwap<TargetsInMaintenance>,
     /// The incidents. Their tracker writes them, and other monitors announce theirs.
     pub incidents: Arc<IncidentBoard>,
-    /// What actions have done, and which rules are in effect.
-    pub actions: Arc<ActionBoard>,
     /// The identity of this monitor's cluster, or its own outside of a cluster.
     pub identity: Arc<ClusterIdentity>,
     /// The monitor's ports, set when its sockets are open.
@@ -165,7 +163,6 @@ impl Live {
             last_maintenance: ArcSwap::default(),
             last_whole_maintenance: ArcSwap::default(),
             incidents: Arc::default(),
-            actions: Arc::default(),
             identity: Arc::default(),
             ports: OnceLock::new(),
             events: Events::default(),
@@ -178,6 +175,22 @@ impl Live {
             whole_counter: StateCounter::default(),
             own_counter: StateCounter::default(),
         }
+    }
+
+    /// Describes an incident, with what has been tried for its hosts.
+    pub fn incident_report(&self, incident: &Incident) -> IncidentReport {
+        let extensions = self.extensions.all();
+        IncidentReport {
+            tried: (extensions.iter()).find_map(|one| one.tried(incident, &self.incidents)),
+            ..incident.into()
+        }
+    }
+
+    /// Returns the summary of an incident for Prometheus, followed by what has been tried.
+    pub fn alert_text(&self, incident: &Incident) -> String {
+        let extensions = self.extensions.all();
+        let notes = (extensions.iter()).filter_map(|one| one.alert_note(incident, &self.incidents));
+        notes.fold(incident.summary.clone(), |text, note| text + "; " + &note)
     }
 
     /// Takes a snapshot.

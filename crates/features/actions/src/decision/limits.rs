@@ -6,8 +6,10 @@ use std::{
     time::Duration,
 };
 
-use heartprobe_live::{actions::effects::RuleLimit, events::Subject};
+use heartprobe_live::events::Subject;
 use heartprobe_time::Moment;
+
+use crate::board::effects::RuleLimit;
 
 const MINUTE: Duration = Duration::from_mins(1);
 

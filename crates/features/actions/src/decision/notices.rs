@@ -23,7 +23,8 @@ use super::{
     incident_orders::{UNKNOWN, subject},
 };
 use crate::{
-    ActionEvent, ActionPhase, ActionRule, MessageFormat, Orders, orders::event::IncidentNotice,
+    ActionEvent, ActionPhase, ActionRule, MessageFormat, Orders, board::ActionBoard,
+    orders::event::IncidentNotice,
 };
 
 /// How long the size of an incident must be steady before it is reported: when it has doubled, and when it has halved. An outage
@@ -100,7 +101,7 @@ pub fn add_tried(event: &mut ActionEvent, live: &Live) {
         && notice.report.tried.is_none()
         && let Some(incident) = incidents.find(&notice.report.id)
     {
-        live.add_tried_to_page(&mut notice.report, incident);
+        ActionBoard::of(live).add_tried_to_page(&mut notice.report, incident, &live.incidents);
         event.cause.clone_from(&notice.report.summary);
     }
 }

@@ -13,13 +13,14 @@ use std::{
     time::Duration,
 };
 
-use heartprobe_live::{actions::effects::RuleLimit, events::Subject};
+use heartprobe_live::events::Subject;
 use heartprobe_time::{Moment, nanos};
 
 use super::{
     coverage::GroupCoverage,
     limits::{ActionLimits, ActiveSubjects, RuleDecision},
 };
+use crate::board::effects::RuleLimit;
 
 /// How long a new outage of a flapping subject must last before a command starts again.
 pub const FLAPPING_WAIT: Duration = Duration::from_mins(1);

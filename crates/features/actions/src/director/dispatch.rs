@@ -10,6 +10,7 @@ use heartprobe_time::Moment;
 use super::{Director, FinishedDelivery, webhook};
 use crate::{
     Action, ActionEvent, DeliveryContext, DeliveryError, MessageFormat, Trigger,
+    board::ActionBoard,
     decision::permission::Mandate,
     director::runner::RuleRunner,
     history::recorder::RuleRecorder,
@@ -108,7 +109,7 @@ impl Director {
             },
             _ => DeliveryContext::default(),
         };
-        let board = self.options.live.actions.clone();
+        let board = ActionBoard::of(&self.options.live);
         let delivery = self.runtime.spawn(async move {
             let recorder = RuleRecorder::new(&board.log, &rule);
             for event in &events {

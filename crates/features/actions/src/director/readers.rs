@@ -1,7 +1,10 @@
 //! Tells the API what the rules do at the moment.
 
 use super::{Director, runner::RuleRunner};
-use crate::api::notes::{ActionNotes, RuleNotes};
+use crate::{
+    api::notes::{ActionNotes, RuleNotes},
+    board::ActionBoard,
+};
 
 impl Director {
     /// Publishes the hosts that each rule acts on, and the limits and failures that hinder it.
@@ -9,7 +12,7 @@ impl Director {
         let (live, runners) = (&self.options.live, self.runners.iter());
         let effects = runners.clone().map(|runner| &runner.verdicts.effects);
         let effects: Vec<_> = effects.flatten().cloned().collect();
-        live.actions.effects.store(effects.into());
+        ActionBoard::of(live).effects.store(effects.into());
         let limited = runners.clone().flat_map(RuleRunner::limit_notes);
         live.extensions.board::<ActionNotes>().set(RuleNotes {
             limited: limited.cloned().collect(),

@@ -6,10 +6,7 @@
 use std::collections::BTreeSet;
 
 use heartprobe_live::{
-    actions::{
-        log::ActionLog,
-        record::{ActionMethod, ActionRecord, ActionStep},
-    },
+    action_reports::{ActionMethod, ActionStep},
     agent_restarts::AgentRestart,
     events::Subject,
 };
@@ -17,7 +14,11 @@ use heartprobe_os::clock;
 use heartprobe_verdicts::agent_note::RestartPhase;
 use probe_common::siphash::identity;
 
-use crate::{Action, ActionEvent, ActionPhase, ActionRule, kinds::rule_targets::RuleTargets};
+use crate::{
+    Action, ActionEvent, ActionPhase, ActionRule,
+    board::{log::ActionLog, record::ActionRecord},
+    kinds::rule_targets::RuleTargets,
+};
 
 /// How many characters of an error are kept.
 const MAX_ERROR: usize = 200;

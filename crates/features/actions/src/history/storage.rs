@@ -7,7 +7,6 @@ use std::{
     time::Duration,
 };
 
-use heartprobe_live::actions::{ActionBoard, record::ActionRecord};
 use heartprobe_storage::{
     disk,
     failure_log::{FailureLog, Messages},
@@ -15,6 +14,8 @@ use heartprobe_storage::{
 };
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
+
+use crate::board::{ActionBoard, record::ActionRecord};
 
 const FILE: SavedFile = SavedFile {
     name: "action-history.json.gz",

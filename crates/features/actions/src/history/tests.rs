@@ -6,7 +6,7 @@ use std::{
 use heartprobe_cluster::topic::TopicMessage;
 use heartprobe_fleet::{ServiceId, TargetId};
 use heartprobe_live::{
-    actions::record::ActionStep::{self, Ended, Failed, Repeated, Started},
+    action_reports::ActionStep::{self, Ended, Failed, Repeated, Started},
     agent_restarts::AgentRestart,
     events::Subject,
     maintenance::Maintenance,

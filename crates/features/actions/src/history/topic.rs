@@ -8,12 +8,11 @@ use heartprobe_cluster::{
     ballot::Ballot,
     topic::{Announcer, Topic, TopicMessage, carry},
 };
-use heartprobe_live::{
-    actions::{ActionBoard, record::ActionRecord},
-    maintenance::Maintenance,
-};
+use heartprobe_live::maintenance::Maintenance;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
+
+use crate::board::{ActionBoard, record::ActionRecord};
 
 /// How many records are sent before each ballot, so that a full log delays no vote.
 const PER_BALLOT: usize = 500;

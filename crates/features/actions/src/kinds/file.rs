@@ -19,6 +19,7 @@ use tokio::time::sleep;
 
 use crate::{
     ActionError, ActionEvent, ActionPhase, ActionRule, RuleCoverage, Template,
+    board::ActionBoard,
     decision::announcements::RuleVerdicts,
     history::recorder::RuleRecorder,
     kinds::{
@@ -287,7 +288,8 @@ impl RenderedFile {
             let error = result.err().map(|error| format!("{path}: {error}"));
             let last_error = failure.swap(error.clone().map(Arc::new));
             if error.is_some() || last_error.is_some() {
-                let recorder = RuleRecorder::new(&live.actions.log, &rule);
+                let board = ActionBoard::of(&live);
+                let recorder = RuleRecorder::new(&board.log, &rule);
                 recorder.file_written(&in_effect, &wanted, error.as_deref());
             }
             match error {

@@ -3,7 +3,7 @@
 use std::{future::ready, pin::Pin, sync::Arc, time::Duration};
 
 use arc_swap::ArcSwapOption;
-use heartprobe_live::{actions::record::ActionMethod, snapshot::Live};
+use heartprobe_live::{action_reports::ActionMethod, snapshot::Live};
 use minijinja::value::Serde;
 
 use crate::{

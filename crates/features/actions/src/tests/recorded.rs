@@ -2,9 +2,10 @@
 
 use State::{Dead, Up, Zombie};
 use heartprobe_fleet::TargetId;
-use heartprobe_live::actions::record::ActionStep::{self, Ended, Started};
+use heartprobe_live::action_reports::ActionStep::{self, Ended, Started};
 
 use super::{pool::*, *};
+use crate::board::ActionBoard;
 
 fn host(number: u32) -> TargetId {
     TargetId {
@@ -14,13 +15,15 @@ fn host(number: u32) -> TargetId {
 }
 
 fn steps(pool: &Pool, number: u32) -> Vec<ActionStep> {
-    let records = pool.actor.live.actions.log.of_target(&host(number));
+    let records = ActionBoard::of(&pool.actor.live)
+        .log
+        .of_target(&host(number));
     records.iter().map(|record| record.step).collect()
 }
 
 fn effects(pool: &Pool, number: u32) -> Vec<String> {
     let (board, rule) = (
-        &pool.actor.live.actions,
+        ActionBoard::of(&pool.actor.live),
         &pool.actor.runner.verdicts.effects,
     );
     board.effects.store(Vec::from_iter(rule.clone()).into());

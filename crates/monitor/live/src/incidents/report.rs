@@ -12,7 +12,7 @@ use heartprobe_incident_types::{
 use heartprobe_verdicts::check_failure::FailedCheck;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::actions::tried::TriedActions;
+use crate::action_reports::TriedActions;
 
 /// An incident.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,7 +3,7 @@
 use std::time::UNIX_EPOCH;
 
 use heartprobe_fleet::TargetId;
-use heartprobe_live::{actions::effects::ActionEffect, overview::Overview};
+use heartprobe_live::{action_reports::ActionEffect, overview::Overview};
 use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
 
@@ -23,10 +23,15 @@ impl DrainedHosts {
     /// Finds them among the `wanted` targets, which are sorted; `None` if there is none.
     pub(super) fn find(overview: &Overview<'_>, wanted: Option<&[TargetIndex]>) -> Option<Self> {
         let fleet = &overview.fleet;
-        let drained = overview.own.live.actions.drained(fleet, |index| {
+        let is_wanted = |index| {
             overview.verdict(index).state().is_up()
                 && wanted.is_none_or(|wanted| wanted.binary_search(&index).is_ok())
-        });
+        };
+        let extensions = overview.own.live.extensions.all();
+        let drained = extensions
+            .iter()
+            .flat_map(|one| one.drained(fleet, &is_wanted));
+        let drained: Vec<_> = drained.collect();
         let named = drained.iter().take(NAMED);
         let named = named.filter_map(|&index| Some(fleet.id_of(fleet.target(index)?)));
         (!drained.is_empty()).then(|| Self {
@@ -48,5 +53,9 @@ pub(super) fn effects_on(overview: &Overview<'_>, index: TargetIndex) -> Vec<Act
         let since = overview.time(verdict.since()).duration_since(UNIX_EPOCH);
         Some(since.ok()?.as_millis() as u64).filter(|_| !verdict.state().is_up())
     };
-    (overview.own.live.actions).effects_on(&fleet.id_of(target), down_since)
+    let (id, extensions) = (fleet.id_of(target), overview.own.live.extensions.all());
+    let effects = extensions
+        .iter()
+        .flat_map(|one| one.effects_on(&id, &down_since));
+    effects.collect()
 }

@@ -21,7 +21,7 @@ use heartprobe_fleet::TargetId;
 use heartprobe_http::problem::Problem;
 use heartprobe_incident_types::{Incident, IncidentKind, IncidentScope, Measurement, Pattern};
 use heartprobe_live::{
-    actions::timeline::IncidentAction,
+    action_reports::IncidentAction,
     incidents::{
         RECENT, archive,
         report::{IncidentReport, rfc3339},
@@ -362,7 +362,9 @@ async fn get_incident(
     Ok(answer(&IncidentDetail {
         first_step: is_lasting.then(|| first_step::choose(&incident, dead_parent, shown)),
         report: live.incident_report(&incident),
-        actions: live.actions.timeline(&incident, &live.incidents.current()),
+        actions: (live.extensions.all().iter())
+            .flat_map(|one| one.timeline(&incident, &live.incidents))
+            .collect(),
         members,
         timeline: timeline.collect(),
         selector,

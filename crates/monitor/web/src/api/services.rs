@@ -13,7 +13,7 @@ use axum::{
 };
 use heartprobe_fleet::{Fleet, Service, Target, TargetId};
 use heartprobe_http::problem::Problem;
-use heartprobe_live::{actions::effects::ActionEffect, ranking::sort_by_rank};
+use heartprobe_live::{action_reports::ActionEffect, ranking::sort_by_rank};
 use serde::{Deserialize, Serialize};
 
 use super::{

@@ -11,7 +11,7 @@ use axum::{
 use heartprobe_fleet::{Fleet, Probe, Target, TargetId, label_texts};
 use heartprobe_http::problem::Problem;
 use heartprobe_live::{
-    actions::effects::ActionEffect,
+    action_reports::ActionEffect,
     overview::{Overview, SubjectReading},
     readings::{ServiceReading, TargetReading},
     snapshot::Snapshot,

@@ -5,7 +5,7 @@ use std::{
     sync::Arc,
 };
 
-use heartprobe_live::{actions::effects::RuleLimit, events::Subject};
+use heartprobe_live::events::Subject;
 use heartprobe_time::nanos;
 use heartprobe_verdicts::verdict::State;
 
@@ -15,6 +15,7 @@ use super::{
 };
 use crate::{
     Action, ActionRule, Orders,
+    board::effects::RuleLimit,
     decision::{
         announcements::RuleVerdicts,
         drain::{Health, Placement, Pool},

@@ -7,16 +7,16 @@ use std::{
 
 use heartprobe_fleet::Fleet;
 use heartprobe_incidents::text;
-use heartprobe_live::{
-    actions::effects::{RuleEffects, RuleLimit},
-    events::Subject,
-    overview::Overview,
-};
+use heartprobe_live::{events::Subject, overview::Overview};
 use heartprobe_time::Moment;
 
 use super::{balancer::BalancerWatch, commands::CommandWatch, view::RuleView};
 use crate::{
     Action, ActionEvent, ActionRule, Orders, RuleCoverage,
+    board::{
+        ActionBoard,
+        effects::{RuleEffects, RuleLimit},
+    },
     decision::{announcements::RuleVerdicts, limits::RuleDecision, observation::Observation},
     history::recorder::RuleRecorder,
     kinds::rule_targets::RuleTargets,
@@ -193,7 +193,8 @@ impl VerdictWatch {
         overview: &Overview<'_>,
         out: BTreeSet<Subject>,
     ) {
-        RuleRecorder::new(&overview.own.live.actions.log, rule).drained(&self.drained, &out);
+        let board = ActionBoard::of(overview.own.live);
+        RuleRecorder::new(&board.log, rule).drained(&self.drained, &out);
         self.drained = out;
     }
 

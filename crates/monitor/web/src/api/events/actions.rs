@@ -3,13 +3,11 @@
 
 use std::fmt;
 
+use heartprobe_fleet::TargetId;
 use heartprobe_history::{HistoryBoard, PastEvent};
 use heartprobe_http::problem::Problem;
 use heartprobe_live::{
-    actions::{
-        log::LogPosition,
-        record::{ActionMethod, ActionRecord, ActionStep},
-    },
+    action_reports::{ActionMethod, ActionStep, HostAction, LogPosition},
     snapshot::Live,
 };
 use heartprobe_verdicts::cause::CauseFacts;
@@ -121,32 +119,30 @@ fn find_steps(
     let (period, filter) = (query.period(), query.filter());
     let end = before.map_or((period.end, 0), |before| before.min((period.end, 0)));
     let meant = filter.meant_targets(&live.whole_fleet());
-    let records = live.actions.log.within((period.start, 0)..end).into_iter();
-    let wanted = records.rev().filter(|(_, record)| {
-        let host = &record.target;
-        !record.is_about_incident() && filter.has_host(&meant, &host.group, &host.target)
-    });
-    let listed = wanted.map(|(position, record)| (position, listed(&record)));
-    listed.take(most).collect()
+    let is_wanted = |host: &TargetId| filter.has_host(&meant, &host.group, &host.target);
+    let extensions = live.extensions.all();
+    let steps =
+        (extensions.iter()).flat_map(|one| one.steps((period.start, 0)..end, &is_wanted, most));
+    steps.map(|step| (step.position, listed(step))).collect()
 }
 
-fn listed(record: &ActionRecord) -> ListedEvent {
+fn listed(record: HostAction) -> ListedEvent {
     ListedEvent {
         event: PastEvent {
             id: 0,
-            time: record.time,
+            time: record.position.0,
             group: (*record.target.group).into(),
             target: (*record.target.target).into(),
             service: record.service.as_deref().map(Box::from),
             from: None,
             to: None,
-            cause: record.text().into(),
+            cause: record.text.into(),
             facts: CauseFacts::default(),
         },
         behind: false,
         action: Some(ListedAction {
             id: format!("{:016x}", record.id),
-            rule: record.rule.clone(),
+            rule: record.rule,
             method: record.method,
             step: record.step,
         }),

@@ -6,17 +6,21 @@ use std::{
 };
 
 use heartprobe_fleet::{Fleet, TargetId};
+use heartprobe_live::{
+    action_reports::{ActionEffect, ActionMethod, ActionStep, EffectKind},
+    events::Subject,
+    fleet_cache::FleetCache,
+    incidents::report::rfc3339,
+};
 use probe_common::index::TargetIndex;
-use serde::{Deserialize, Serialize};
 
 use super::{
     ActionBoard,
-    attempts::{Attempts, HostCount, MAX_EXACT, with_last_time},
+    attempts::{Attempts, HostCount, MAX_EXACT},
     episode::runs,
     log::ActionLog,
-    record::{ActionMethod, ActionRecord, ActionStep},
+    record::ActionRecord,
 };
-use crate::{events::Subject, fleet_cache::FleetCache, incidents::report::rfc3339};
 
 /// Why a rule does not act on a host that matches it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -118,7 +122,7 @@ impl RuleEffects {
             (None, Some(attempts))
                 if self.method != ActionMethod::Drain || attempts.has_failed() =>
             {
-                return ActionEffect::of_attempts(attempts);
+                return effect_of(attempts);
             }
             (None, _) if self.method == ActionMethod::Drain => {
                 let service = service.as_ref().map(|name| format!("{name} "));
@@ -146,70 +150,19 @@ fn service_of(subject: &Subject) -> Option<&str> {
     }
 }
 
-/// What a rule does to a host.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum EffectKind {
-    /// The host is out of a load balancer, DNS or a file.
-    Drained,
-    /// A command, a webhook or the agent acts on it.
-    Active,
-    /// At least one attempt has failed.
-    Failed,
-    /// A limit holds the action back.
-    HeldBack,
-    /// An effect of a later release.
-    #[serde(other)]
-    Unknown,
-}
-
-/// A rule in effect for a host or one of its services.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ActionEffect {
-    /// The name of the rule, or `on_failure` for the host's agent.
-    pub rule: String,
-    /// The service, unless the rule acts on the whole host.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub service: Option<String>,
-    /// The effect, for programs.
-    pub effect: EffectKind,
-    /// The effect for people, without a time.
-    pub text: String,
-    /// Since when the host is drained.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub since: Option<String>,
-    /// When the last attempt began.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub last: Option<String>,
-    /// Whether there was more than one attempt.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub repeated: bool,
-}
-
-impl ActionEffect {
-    fn of_attempts(attempts: &Attempts<'_>) -> Self {
-        Self {
-            rule: attempts.first.rule.clone(),
-            service: attempts.first.service.clone(),
-            effect: if attempts.has_failed() {
-                EffectKind::Failed
-            } else {
-                EffectKind::Active
-            },
-            text: attempts.text(HostCount::Omitted, MAX_EXACT),
-            since: None,
-            last: Some(rfc3339(attempts.last)),
-            repeated: attempts.runs > 1,
-        }
-    }
-
-    /// Returns the text with its time, which `write` puts into words.
-    pub fn sentence(&self, write: impl FnOnce(&str) -> String) -> String {
-        match (&self.since, &self.last) {
-            (Some(since), _) => format!("{} since {}", self.text, write(since)),
-            (_, Some(last)) => with_last_time(&self.text, self.repeated, &write(last)),
-            _ => self.text.clone(),
-        }
+fn effect_of(attempts: &Attempts<'_>) -> ActionEffect {
+    ActionEffect {
+        rule: attempts.first.rule.clone(),
+        service: attempts.first.service.clone(),
+        effect: if attempts.has_failed() {
+            EffectKind::Failed
+        } else {
+            EffectKind::Active
+        },
+        text: attempts.text(HostCount::Omitted, MAX_EXACT),
+        since: None,
+        last: Some(rfc3339(attempts.last)),
+        repeated: attempts.runs > 1,
     }
 }
 
@@ -232,7 +185,7 @@ impl ActionBoard {
             Some(down_since(service?)?..u64::MAX)
         });
         let restarts = Attempts::of(restarts.iter().map(Arc::as_ref));
-        effects.extend(restarts.iter().map(ActionEffect::of_attempts));
+        effects.extend(restarts.iter().map(effect_of));
         effects
     }
 

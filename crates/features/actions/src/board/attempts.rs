@@ -3,9 +3,10 @@
 use std::collections::HashSet;
 
 use heartprobe_fleet::TargetId;
-use heartprobe_incident_types::text::{hosts, number};
+use heartprobe_incidents::text::{hosts, number};
+use heartprobe_live::action_reports::{ActionMethod, ActionStep};
 
-use super::record::{ActionMethod, ActionRecord, ActionStep};
+use super::record::ActionRecord;
 
 /// Higher counts are not given exactly, because the log may have dropped the first attempts.
 pub(super) const MAX_EXACT: u32 = 100;
@@ -168,10 +169,4 @@ impl<'a> Attempts<'a> {
             failures => format!("{done} and failed {}{error}", times(failures)),
         }
     }
-}
-
-/// Appends the time of the last attempt to a text.
-pub(super) fn with_last_time(text: &str, is_repeated: bool, time: &str) -> String {
-    let last = if is_repeated { ", last" } else { "" };
-    format!("{text}{last} at {time}")
 }

@@ -8,13 +8,13 @@
 use std::{collections::HashMap, ops::Range, sync::Arc};
 
 use heartprobe_fleet::TargetId;
-use heartprobe_incident_types::Incident;
-
-use super::{
-    ActionBoard,
-    record::{ActionMethod, ActionRecord, ActionStep},
+use heartprobe_incidents::Incident;
+use heartprobe_live::{
+    action_reports::{ActionMethod, ActionStep},
+    incidents::Incidents,
 };
-use crate::incidents::Incidents;
+
+use super::{ActionBoard, record::ActionRecord};
 
 /// A failure within this time after an action is a relapse, ms.
 const RELAPSE: u64 = 5 * 60_000;

@@ -1,20 +1,24 @@
 use std::sync::Arc;
 
 use heartprobe_fleet::{Fleet, Name, Target, TargetId};
-use heartprobe_incident_types::{Incident, IncidentKind, IncidentScope, Rule};
+use heartprobe_incidents::{Incident, IncidentKind, IncidentScope, Rule};
+use heartprobe_live::{
+    action_reports::{
+        ActionMethod::{self, AgentRestart, Command, Drain},
+        ActionStep::{self, Ended, Failed, Repeated, Started},
+    },
+    events::Subject,
+    incidents::Incidents,
+    testing::{incident, sample},
+};
 use probe_common::index::TargetIndex;
 
 use super::{
     effects::{RuleEffects, RuleLimit},
     log::{MAX_PER_TARGET, MAX_RECORDS},
-    record::{
-        ActionMethod::{self, AgentRestart, Command, Drain},
-        ActionRecord,
-        ActionStep::{self, Ended, Failed, Repeated, Started},
-    },
+    record::ActionRecord,
     *,
 };
-use crate::{events::Subject, incidents::Incidents, testing::incident};
 
 /// The start of [`incident`], 04:26:40.
 const SINCE: u64 = 1_798_000_000_000;
@@ -161,9 +165,10 @@ fn incident_has_only_the_actions_of_its_time_and_its_service() {
 
 #[test]
 fn restarts_of_an_incident_that_has_closed_are_not_counted_again() {
-    let live = crate::testing::sample().live;
+    let live = sample().live;
+    let board = ActionBoard::attach(&live);
     for (second, step) in [(-90, Started), (-80, Repeated), (-70, Ended), (60, Started)] {
-        live.actions.log.add(record("a", second, Command, step));
+        board.log.add(record("a", second, Command, step));
     }
     let text = || live.incident_report(&outage_of(&["a"])).tried.unwrap().text;
     assert_eq!(text(), "rule restart ran 3 times");
@@ -250,12 +255,11 @@ fn page_for_a_group_has_its_hosts_and_a_mild_incident_claims_nothing() {
 
 #[test]
 fn text_for_prometheus_stops_changing() {
-    let (live, outage) = (crate::testing::sample().live, outage_of(&["a"]));
+    let (live, outage) = (sample().live, outage_of(&["a"]));
+    let board = ActionBoard::attach(&live);
     let texts = (0..50).map(|minute| {
         let step = if minute == 0 { Started } else { Repeated };
-        live.actions
-            .log
-            .add(record("a", 60 * minute, Command, step));
+        board.log.add(record("a", 60 * minute, Command, step));
         live.alert_text(&outage)
     });
     let mut texts: Vec<_> = texts.collect();

@@ -2,41 +2,8 @@
 //! and rename none.
 
 use heartprobe_fleet::TargetId;
+use heartprobe_live::action_reports::{ActionMethod, ActionStep};
 use serde::{Deserialize, Serialize};
-
-/// How an action reaches its host.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum ActionMethod {
-    /// A rule takes the host out of a load balancer, DNS or a file.
-    Drain,
-    /// A rule runs a program.
-    Command,
-    /// A rule sends a request.
-    Webhook,
-    /// The host's agent restarts a service.
-    AgentRestart,
-    /// A method of a later release.
-    #[serde(other)]
-    Unknown,
-}
-
-/// What has happened to an action.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum ActionStep {
-    /// Its first attempt began.
-    Started,
-    /// A further attempt began, after a failure or because of `repeat`.
-    Repeated,
-    /// An attempt to start or to end it failed.
-    Failed,
-    /// The rule no longer acts, or the agent's restart has finished.
-    Ended,
-    /// A step of a later release.
-    #[serde(other)]
-    Unknown,
-}
 
 /// One step of an action.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

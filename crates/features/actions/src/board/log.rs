@@ -7,9 +7,10 @@ use std::{
 };
 
 use heartprobe_fleet::TargetId;
+use heartprobe_live::action_reports::{ActionMethod, ActionStep, LogPosition};
 use tokio::sync::watch;
 
-use super::record::{ActionMethod, ActionRecord, ActionStep};
+use super::record::ActionRecord;
 
 /// How many records are kept.
 pub const MAX_RECORDS: usize = 50_000;
@@ -19,9 +20,6 @@ pub const MAX_PER_TARGET: usize = 1_000;
 
 /// The monitors of a cluster drain a host within this time of each other, ms.
 const SAME_DRAIN: u64 = 60_000;
-
-/// A record's place in the order of time: its time, and its number in the order of arrival.
-pub type LogPosition = (u64, u64);
 
 /// The log of actions.
 #[derive(Debug, Default)]

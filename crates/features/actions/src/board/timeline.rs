@@ -3,15 +3,13 @@
 use std::sync::Arc;
 
 use heartprobe_fleet::TargetId;
-use heartprobe_incident_types::{Incident, text::names};
-use serde::{Deserialize, Serialize};
-
-use super::{
-    ActionBoard,
-    episode::has_several_hosts,
-    record::{ActionMethod, ActionRecord, ActionStep},
+use heartprobe_incidents::{Incident, text::names};
+use heartprobe_live::{
+    action_reports::IncidentAction,
+    incidents::{Incidents, report::rfc3339},
 };
-use crate::incidents::{Incidents, report::rfc3339};
+
+use super::{ActionBoard, episode::has_several_hosts, record::ActionRecord};
 
 /// The same step on several hosts within this time makes one row, ms.
 const JOINED_WITHIN: u64 = 10_000;
@@ -21,23 +19,6 @@ const MAX_ROWS: usize = 100;
 
 /// How many hosts a row names.
 const NAMED: usize = 3;
-
-/// A step of an action on an incident, or on some of its hosts.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct IncidentAction {
-    /// When it happened to the first host.
-    pub time: String,
-    /// The name of the rule, or `on_failure` for an agent.
-    pub rule: String,
-    /// How it acts.
-    pub method: ActionMethod,
-    /// What happened.
-    pub step: ActionStep,
-    /// To how many hosts; 0 for a rule on incidents.
-    pub hosts: u32,
-    /// The same for people.
-    pub text: String,
-}
 
 struct TimelineRow<'a> {
     first: &'a ActionRecord,

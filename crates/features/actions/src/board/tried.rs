@@ -1,0 +1,99 @@
+//! What an incident says has been tried: "drained; rule restart ran twice, last at 12:54".
+
+use std::sync::Arc;
+
+use heartprobe_incidents::{Incident, IncidentKind, WrittenTime};
+use heartprobe_live::{
+    action_reports::TriedActions,
+    incidents::{
+        IncidentBoard, Incidents,
+        report::{IncidentReport, rfc3339},
+    },
+};
+
+use super::{
+    ActionBoard,
+    attempts::{Attempts, HostCount, MAX_EXACT},
+    episode::has_several_hosts,
+};
+
+/// Each new text is a new series in Prometheus, so the text stops changing after so many attempts.
+const MAX_EXACT_IN_SERIES: u32 = 5;
+
+/// What has been tried, with the figures of the latest action.
+pub(super) struct TriedSummary {
+    pub tried: TriedActions,
+    last: u64,
+    runs: u32,
+}
+
+impl ActionBoard {
+    /// Sums up the actions on the hosts of an outage. An incident of another kind can be open for
+    /// weeks, and what happens to its hosts meanwhile is no attempt to mend it.
+    pub(super) fn tried(
+        &self,
+        incident: &Incident,
+        others: &Incidents,
+        max_exact: u32,
+    ) -> Option<TriedSummary> {
+        let kind = incident.headline.kind;
+        if !kind.is_outage() && kind != IncidentKind::Flapping {
+            return None;
+        }
+        let records = self.of_members(incident, others);
+        let all = Attempts::of(records.iter().map(Arc::as_ref));
+        let known = incident.members.len().max(incident.keys.len());
+        let host_count = if !has_several_hosts(incident) {
+            HostCount::Omitted
+        } else if known >= incident.peak as usize || incident.headline.short_group().is_some() {
+            HostCount::Exact
+        } else {
+            HostCount::AtLeast
+        };
+        let texts = (all.iter()).map(|attempts| attempts.text(host_count, max_exact));
+        let latest = all.last()?;
+        Some(TriedSummary {
+            tried: TriedActions {
+                text: texts.collect::<Vec<_>>().join("; "),
+                last: rfc3339(latest.last),
+                repeated: latest.runs > 1,
+            },
+            last: latest.last,
+            runs: latest.runs,
+        })
+    }
+
+    /// Adds what has been tried to a report, and also to its summary, which is all that a page shows.
+    pub fn add_tried_to_page(
+        &self,
+        report: &mut IncidentReport,
+        incident: &Incident,
+        all: &IncidentBoard,
+    ) {
+        if let Some(TriedSummary { tried, last, .. }) =
+            self.tried(incident, &all.current(), MAX_EXACT)
+            && let Some(time) = written_time(incident, last, all)
+        {
+            let sentence = tried.sentence(|_| time.text.clone());
+            report.summary = format!("{}; {sentence}", report.summary);
+            report.times.push(time);
+            report.tried = Some(tried);
+        }
+    }
+
+    /// Returns what has been tried, as it follows the summary of an incident in Prometheus.
+    pub(super) fn alert_note(&self, incident: &Incident, all: &IncidentBoard) -> Option<String> {
+        let summary = self.tried(incident, &all.current(), MAX_EXACT_IN_SERIES)?;
+        let time = written_time(incident, summary.last, all);
+        Some(match time.filter(|_| summary.runs <= MAX_EXACT_IN_SERIES) {
+            Some(time) => summary.tried.sentence(|_| time.text),
+            None => summary.tried.text,
+        })
+    }
+}
+
+/// Writes a time as the summary of an incident does.
+fn written_time(incident: &Incident, time: u64, all: &IncidentBoard) -> Option<WrittenTime> {
+    let has_date = incident.times.iter().any(|time| time.has_date);
+    Some(WrittenTime::new(time, &all.locale.get()?.zone, has_date))
+}
