@@ -6,8 +6,7 @@
 
 use crate::{
     Summary,
-    segment::Record,
-    summary::{OBSERVED_BITS, RATIO_BITS, RECORD, most, seal, unseal},
+    record::{OBSERVED_BITS, RATIO_BITS, RECORD, Record, most, seal, unseal},
 };
 
 /// The subfolder of the history that has these records, in the same tiers and file format.

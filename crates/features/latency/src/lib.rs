@@ -27,6 +27,7 @@ mod outline;
 mod period;
 mod rank;
 mod read;
+mod record;
 mod recorder;
 mod samples;
 mod segment;

@@ -15,7 +15,8 @@ use crate::{
     counts::COUNTS_FOLDER,
     rank::{Order, rank, rank_by_network},
     read::scan,
-    segment::{self, Record},
+    record::Record,
+    segment,
 };
 
 const HOURS: Tier = TIERS[2];

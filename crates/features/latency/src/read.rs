@@ -9,10 +9,7 @@ use std::{
 
 use heartprobe_os::threads;
 
-use crate::{
-    DamagedFiles, Summary, Tier,
-    segment::{self, Record},
-};
+use crate::{DamagedFiles, Summary, Tier, record::Record, segment};
 
 /// One step of a series.
 #[derive(Clone, Copy, Debug, PartialEq)]

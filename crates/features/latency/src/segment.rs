@@ -22,7 +22,10 @@ use std::{
 
 use rustix::fs::{Advice, fadvise};
 
-use crate::{DamagedFiles, Tier, summary::RECORD};
+use crate::{
+    DamagedFiles, Tier,
+    record::{RECORD, Record},
+};
 
 const MAGIC: [u8; 8] = *b"HPLH\x01\0\0\0";
 const HEADER: u64 = 12;
@@ -32,19 +35,6 @@ const PAGE: usize = 4_096;
 
 /// A damaged header must not use up the memory.
 const MAX_COLUMNS: usize = 1 << 22;
-
-/// What a segment holds for one series and step.
-pub(crate) trait Record: Copy {
-    /// Merges the parts of a step, each with its fraction of the step.
-    fn merge(parts: &[(Self, f64)]) -> Self;
-
-    /// Returns its bytes. Their checksum covers the series and the time, so a record in the wrong
-    /// place is refused, too.
-    fn encode(&self, key: u64, time: u64) -> [u8; RECORD];
-
-    /// Reads a record; `None` if it was never written, or is damaged.
-    fn decode(record: &[u8; RECORD], key: u64, time: u64) -> Option<Self>;
-}
 
 /// The name of a segment.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -11,8 +11,9 @@ use std::{
 use crate::{
     DamagedFiles, FINE_SPAN, FINE_TIER, PingCounts, Summary, TIERS, Tier,
     counts::COUNTS_FOLDER,
+    record::Record,
     samples::percentiles,
-    segment::{self, Record, Segment, SegmentName},
+    segment::{self, Segment, SegmentName},
 };
 use heartprobe_live::ranking::sort_by_rank;
 use heartprobe_rows::packed_rtt::PackedRtt;

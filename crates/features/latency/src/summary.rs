@@ -1,6 +1,6 @@
 //! Delay, loss and availability of a series during one step, and their twelve bytes on disk.
 
-use crate::segment::Record;
+use crate::record::{OBSERVED_BITS, RATIO_BITS, RECORD, Record, most, seal, unseal};
 
 /// The percentiles of round-trip times that are kept.
 pub const PERCENTILES: [u8; 5] = [5, 25, 50, 75, 95];
@@ -10,14 +10,8 @@ pub const PERCENTILES: [u8; 5] = [5, 25, 50, 75, 95];
 /// where they are the extremes of twelve samples.
 const MASSES: [f64; 5] = [0.1, 0.3, 0.2, 0.3, 0.1];
 
-/// The size of a record, bytes.
-pub(crate) const RECORD: usize = 12;
-
-/// The bits of a round-trip time, of loss and downtime, of the observed time, and of the checksum.
+/// The bits of a round-trip time.
 const RTT_BITS: u32 = 10;
-pub(crate) const RATIO_BITS: u32 = 12;
-pub(crate) const OBSERVED_BITS: u32 = 10;
-const CHECK_BITS: u32 = 11;
 
 /// Round-trip times are logarithms from 1 µs, with so many steps for each doubling: right to 0.8 %, up to 4.8 s.
 const RTT_STEPS: f64 = 46.0;
@@ -139,31 +133,4 @@ impl Record for Summary {
             is_maintenance,
         })
     }
-}
-
-pub(crate) fn most(bits: u32) -> f64 {
-    f64::from((1 << bits) - 1)
-}
-
-/// Returns the record that holds the fields in `word` and their checksum.
-pub(crate) fn seal(word: u128, key: u64, time: u64) -> [u8; RECORD] {
-    let record = word << CHECK_BITS | checksum(word, key, time);
-    std::array::from_fn(|at| record.to_le_bytes()[at])
-}
-
-/// Returns the fields of a record; `None` if it was never written or its checksum is wrong.
-pub(crate) fn unseal(record: &[u8; RECORD], key: u64, time: u64) -> Option<u128> {
-    let mut bytes = [0; 16];
-    bytes[..RECORD].copy_from_slice(record);
-    let record = u128::from_le_bytes(bytes);
-    let word = record >> CHECK_BITS;
-    (record != 0 && word << CHECK_BITS | checksum(word, key, time) == record).then_some(word)
-}
-
-fn checksum(word: u128, key: u64, time: u64) -> u128 {
-    let mut bytes = [0; 32];
-    bytes[..16].copy_from_slice(&word.to_le_bytes());
-    bytes[16..24].copy_from_slice(&key.to_le_bytes());
-    bytes[24..].copy_from_slice(&time.to_le_bytes());
-    u128::from(crc32fast::hash(&bytes)) & ((1 << CHECK_BITS) - 1)
 }

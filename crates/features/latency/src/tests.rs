@@ -10,8 +10,8 @@ use crate::{
     DamagedFiles, HostState, Point, SERIES_SIZE, Samples, Store, Summary, TIERS, Tier,
     rank::{Order, rank},
     read,
-    segment::{self, Record as _},
-    summary::RECORD,
+    record::{RECORD, Record as _},
+    segment,
 };
 
 /// A midnight.

@@ -9,10 +9,9 @@ use heartprobe_fleet::{Fleet, Service};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::{check_failure::CheckFailure, verdict::State};
 
-use crate::{overview::Overview, state_counts::CountsByState, verdicts::Verdict};
-
-/// How many hosts of each group have the service of each name.
-pub(crate) type ServiceSizes = BTreeMap<(Arc<str>, u32), u64>;
+use crate::{
+    overview::Overview, snapshot::ServiceSizes, state_counts::CountsByState, verdicts::Verdict,
+};
 
 /// The services of one name on some hosts.
 #[derive(Clone, Debug, Default)]

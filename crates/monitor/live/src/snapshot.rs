@@ -1,7 +1,7 @@
 //! A consistent view of the fleet and its state, for metrics, page and terminal.
 
 use std::{
-    collections::{HashMap, HashSet},
+    collections::{BTreeMap, HashMap, HashSet},
     sync::{Arc, OnceLock},
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
@@ -29,11 +29,13 @@ use crate::{
     incidents::{IncidentBoard, report::IncidentReport},
     maintenance::{Maintenance, TargetsInMaintenance},
     mass_failures::MassFailure,
-    service_counts::ServiceSizes,
     shared_fleet::SharedFleet,
     state_counts::{CountsByState, StateCounter},
     verdicts::{Verdict, Verdicts},
 };
+
+/// How many hosts of each group have the service of each name.
+pub(crate) type ServiceSizes = BTreeMap<(Arc<str>, u32), u64>;
 
 /// The live state. Prober and publisher write it, and everyone can read it.
 #[derive(Debug)]
