@@ -112,3 +112,43 @@ fn drain_and_failing_restart_are_in_the_page_and_on_every_monitor() {
         assert!(timeline.contains(row), "{timeline}");
     }
 }
+
+#[test]
+fn new_leader_counts_repeat_from_the_last_run() {
+    const REPEAT: u64 = 20;
+    require_root!();
+    let (cluster, files) = (Cluster::new(3), folder());
+    let [host, _alive] = cluster.start_hosts();
+    let file = files.path().join("runs");
+    let rest = format!(
+        "{}\nactions: [{{name: restart, repeat: {REPEAT}s, \
+         command: {{start: [sh, -c, 'date +%s >>{}']}}}}]\n",
+        fleet(&[HOST, ALIVE]),
+        file.display()
+    );
+    let start = |number| {
+        let config = configure(number, &cluster.addresses(), &rest);
+        cluster.start_by(heartprobe(), number, &config)
+    };
+    let monitors = [0, 1, 2].map(start);
+    until_all_up(&monitors);
+    host.now(silent());
+    let until_runs = |count| {
+        let runs = || {
+            let text = std::fs::read_to_string(&file).ok()?;
+            let times: Vec<u64> = text.lines().map(|line| line.parse().unwrap()).collect();
+            (times.len() >= count).then_some(times)
+        };
+        poll(WITHIN, runs).unwrap_or_else(|| panic!("{}", monitors[1].log()))
+    };
+    let repeated = until_runs(2)[1];
+    for monitor in &monitors {
+        monitor.until_action_is_saved_since("restart", HOST, repeated * 1000);
+    }
+    let leads =
+        |monitor: &&Daemon<'_>| monitor.scrape().count("heartprobe_cluster_leader", &[]) == Some(1);
+    monitors.iter().find(leads).unwrap().signal(Signal::KILL);
+    let runs = until_runs(3);
+    // The times are rounded down to seconds.
+    assert!(runs[2] + 1 >= runs[1] + REPEAT, "{runs:?}");
+}

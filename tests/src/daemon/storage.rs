@@ -18,11 +18,17 @@ const WITHIN: Duration = Duration::from_secs(40);
 impl Daemon<'_> {
     /// Waits until a rule has saved that it carried out its action on this subject.
     pub fn until_action_is_saved(&self, rule: &str, subject: &str) {
+        self.until_action_is_saved_since(rule, subject, 0);
+    }
+
+    /// The same for a run at this time or later, in ms since the Unix epoch.
+    pub fn until_action_is_saved_since(&self, rule: &str, subject: &str, since: u64) {
         let file = self.folder.path().join(format!("actions/{rule}.json"));
         let saved = || {
             let all: Vec<Value> = serde_json::from_slice(&fs::read(&file).ok()?).ok()?;
             all.into_iter().find(|orders| {
                 orders["newest"].to_string().contains(subject)
+                    && orders["at"].as_u64().unwrap_or_default() >= since
                     && orders["waiting"].as_array().is_some_and(Vec::is_empty)
             })
         };

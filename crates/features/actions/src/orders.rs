@@ -198,9 +198,14 @@ impl Orders {
     }
 
     /// Continues at `now` with what another monitor has done for a target, or this one before its restart. An order that still
-    /// holds is due if it is `repeated`. Returns `false` if they were not adopted, because an order for the target is being
+    /// holds is repeated after `repeat_in`. Returns `false` if they were not adopted, because an order for the target is being
     /// carried out here.
-    pub fn take_over(&mut self, mut orders: TargetOrders, repeated: bool, now: Moment) -> bool {
+    pub fn take_over(
+        &mut self,
+        mut orders: TargetOrders,
+        repeat_in: Option<Duration>,
+        now: Moment,
+    ) -> bool {
         let subject = orders.newest.subject();
         let has_failed = self
             .all
@@ -244,12 +249,16 @@ impl Orders {
         }
         // Otherwise a leader with a wrong URL would have its followers page endlessly.
         let is_settled = is_rescue && orders.accepted_by != Some(ReceiverId::NOBODY);
-        let is_due = repeated || !orders.waiting.is_empty();
+        let due = if orders.waiting.is_empty() {
+            repetition(repeat_in, now)
+        } else {
+            now
+        };
         let mut scheduled = ScheduledOrders {
             has_begun: true,
             is_inherited: true,
             started: self.all.get(&subject).and_then(|known| known.started),
-            ..ScheduledOrders::new(orders, if is_due { now } else { NEVER })
+            ..ScheduledOrders::new(orders, due)
         };
         if !is_settled && scheduled.orders.waiting.is_empty() && scheduled.is_unheard(self.receiver)
         {
@@ -257,6 +266,15 @@ impl Orders {
         }
         self.all.insert(subject, scheduled);
         true
+    }
+
+    /// Has the delivered start for a subject repeated after `repeat_in`, in place of its planned time.
+    pub fn reschedule(&mut self, subject: &Subject, repeat_in: Option<Duration>, now: Moment) {
+        if let Some(scheduled) = self.all.get_mut(subject)
+            && scheduled.orders.is_in_effect()
+        {
+            scheduled.due = repetition(repeat_in, now);
+        }
     }
 
     /// Returns what has changed since the last time, except by [`Orders::take_over`], and forgets what is done.
@@ -345,7 +363,7 @@ impl Orders {
         let rescue = scheduled.rescue.take().filter(|_| result.is_err());
         if let Some(delivered) = rescue {
             if delivered.newest.id == scheduled.orders.newest.id {
-                self.take_over(*delivered, repeat.is_some(), now);
+                self.take_over(*delivered, repeat, now);
                 return OrderFate::Failed;
             }
             scheduled.is_obsolete |= delivered.newest.id == scheduled.next().id;
@@ -384,10 +402,10 @@ impl Orders {
         waiting.pop_front();
         scheduled.attempts = 0;
         scheduled.has_changed = true;
-        scheduled.due = match repeat {
-            _ if !waiting.is_empty() => now,
-            Some(repeat) => after(repeat),
-            None => NEVER,
+        scheduled.due = if waiting.is_empty() {
+            repetition(repeat, now)
+        } else {
+            now
         };
         scheduled.orders.has_failed &= !scheduled.orders.waiting.is_empty();
         if !is_start {
@@ -510,6 +528,13 @@ impl Orders {
         let waiting = all.filter(|(_, scheduled)| !scheduled.orders.waiting.is_empty());
         waiting.map(|(subject, _)| subject)
     }
+}
+
+/// Returns when an order is due that is repeated after `wait`, if at all.
+fn repetition(wait: Option<Duration>, now: Moment) -> Moment {
+    wait.map_or(NEVER, |wait| {
+        Moment(now.0.saturating_add(wait.as_nanos() as u64))
+    })
 }
 
 /// Returns whether the next of these orders may be carried out. A start waits until it `still_holds`; an end never waits.

@@ -30,7 +30,7 @@ pub struct TargetOrders {
     pub newest: ActionEvent,
     /// The orders that have not been delivered yet, the oldest first.
     pub waiting: VecDeque<ActionEvent>,
-    /// When they were changed, ms since the Unix epoch.
+    /// When they were changed or last carried out, ms since the Unix epoch.
     #[serde(default)]
     pub at: u64,
     /// The time of the last change by another monitor that the writer knew of; 0: none.
@@ -101,6 +101,16 @@ impl TargetOrders {
         self.waiting.is_empty() && self.newest.action == ActionPhase::End
     }
 
+    /// Returns whether the action has started, and no order waits.
+    pub fn is_in_effect(&self) -> bool {
+        self.waiting.is_empty() && self.newest.action == ActionPhase::Start
+    }
+
+    /// Returns how long before `now` they were changed or carried out; zero if by a clock that is ahead.
+    pub fn age(&self, now: Moment) -> Duration {
+        Duration::from_millis(unix_millis(now).saturating_sub(self.at))
+    }
+
     /// Returns whether they are about an incident that has ended. An incident never opens again.
     pub fn is_final(&self) -> bool {
         self.newest.is_final()
@@ -135,6 +145,10 @@ impl TargetOrders {
     fn key(&self) -> (String, Subject) {
         (self.newest.rule.clone(), self.newest.subject())
     }
+}
+
+fn unix_millis(moment: Moment) -> u64 {
+    moment.0.wrapping_add(clock::offset()) / 1_000_000
 }
 
 /// The orders of all rules.
@@ -192,9 +206,14 @@ impl SharedOrders {
 
     /// Records what this monitor has decided or done at `now`, also if it has only done the same again. Returns whether it is
     /// new.
-    pub fn record(&self, mut orders: TargetOrders, now: Moment) -> bool {
+    pub fn record(&self, orders: TargetOrders, now: Moment) -> bool {
+        self.record_as(orders, false, now)
+    }
+
+    /// Works like [`Self::record`]. If their time `is_news`, the same orders count as new, too.
+    pub fn record_as(&self, mut orders: TargetOrders, is_news: bool, now: Moment) -> bool {
         let mut known = self.known();
-        orders.at = now.0.wrapping_add(clock::offset()) / 1_000_000;
+        orders.at = unix_millis(now);
         orders.by = self.id;
         let mut heard = 0;
         if let Some(change) = known.find(&orders) {
@@ -203,7 +222,8 @@ impl SharedOrders {
             orders.at = orders.at.max(before.at.saturating_add(1));
             heard = change.heard;
             orders.seen = heard;
-            if before.newest == orders.newest
+            if !is_news
+                && before.newest == orders.newest
                 && before.waiting == orders.waiting
                 && before.operator_state == orders.operator_state
                 && before.accepted_by == orders.accepted_by

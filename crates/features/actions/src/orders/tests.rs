@@ -145,7 +145,7 @@ fn nothing_begins_late_for_a_target_that_is_up_again() {
         if is_killed {
             let left = orders.left().remove(0);
             orders = Orders::new(2, false);
-            orders.take_over(left, false, now);
+            orders.take_over(left, None, now);
         } else {
             let fate = orders.finish(&subject, FAILED, None, 1.0, now);
             assert_eq!(fate, OrderFate::Dropped);
@@ -195,7 +195,7 @@ fn next_leader_continues_with_the_orders() {
     leader.add(order("c", Start, 3), Moment(SECOND));
     let pass_on = |leader: &mut Orders, next: &mut Orders| {
         for orders in leader.take_changes() {
-            assert!(next.take_over(orders, false, Moment(SECOND)));
+            assert!(next.take_over(orders, None, Moment(SECOND)));
         }
         assert!(leader.take_changes().is_empty());
     };
@@ -220,7 +220,7 @@ fn next_leader_continues_with_the_orders() {
         has_failed: false,
     };
     assert!(
-        !next.take_over(again, false, Moment(SECOND)),
+        !next.take_over(again, None, Moment(SECOND)),
         "it is being carried out"
     );
     next.finish(&started[0].subject(), Ok(()), None, 0.0, Moment(SECOND));
@@ -241,21 +241,21 @@ fn orders_survive_a_restart() {
     assert_eq!(orders.start(1, |_| true, Moment(0))[0].id, "2");
 
     let changes = orders.take_changes();
-    let load = |is_repeated| {
+    let load = |repeat_in| {
         let mut loaded = Orders::new(1, false);
         for orders in changes.clone() {
-            loaded.take_over(orders, is_repeated, Moment(0));
+            loaded.take_over(orders, repeat_in, Moment(0));
         }
         loaded
     };
-    let mut loaded = load(false);
+    let mut loaded = load(None);
     assert_eq!(
         ids(&loaded.start(9, |_| true, Moment(0))),
         ["2"],
         "it had not succeeded"
     );
     assert_eq!(active(&loaded).len(), 2);
-    let mut repeated = load(true);
+    let mut repeated = load(Some(Duration::ZERO));
     assert_eq!(ids(&repeated.start(9, |_| true, Moment(0))), ["1", "2"]);
     repeated.finish(&subject, Ok(()), every, 0.0, Moment(0));
     assert!(
@@ -306,7 +306,7 @@ fn end_that_a_new_leader_has_delivered_is_repeated_only_to_a_webhook() {
         orders.finish(&subject, Ok(()), None, 0.0, now);
         let mut ended = orders.take_changes().remove(0);
         ended.newest = event(ActionPhase::End);
-        orders.take_over(ended, false, Moment(SECOND));
+        orders.take_over(ended, None, Moment(SECOND));
         assert_eq!(orders.is_queued(&subject), receiver.is_some());
     }
 }

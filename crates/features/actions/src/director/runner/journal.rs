@@ -3,7 +3,7 @@
 use std::{
     collections::{HashMap, HashSet},
     sync::Arc,
-    time::SystemTime,
+    time::{Duration, SystemTime},
 };
 
 use heartprobe_live::events::Subject;
@@ -58,11 +58,19 @@ impl Journal {
                 now.saturating_sub(age.unwrap_or_default().as_nanos() as u64)
             });
             let subject = newest.subject();
+            let repeat_in = repeat_in(rule, &change.orders, now);
             let theirs = Arc::unwrap_or_clone(change.orders);
-            if orders.take_over(theirs, rule.repeat.is_some(), now) {
+            if orders.take_over(theirs, repeat_in, now) {
                 adopted(subject, since);
                 self.is_dirty = true;
             }
+        }
+    }
+
+    /// Applies a changed `repeat` to the actions that are in effect.
+    pub fn reschedule(&self, rule: &ActionRule, orders: &mut Orders, now: Moment) {
+        for known in self.shared.of(&rule.name) {
+            orders.reschedule(&known.newest.subject(), repeat_in(rule, &known, now), now);
         }
     }
 
@@ -75,7 +83,9 @@ impl Journal {
     pub fn push(&mut self, rule: &ActionRule, orders: &mut Orders, is_retired: bool, now: Moment) {
         for orders in orders.take_changes() {
             let is_private = is_retired || self.is_only_logged(rule, &orders);
-            self.is_dirty |= is_private || self.shared.record(orders, now);
+            // A successor needs the time of each repetition, to plan the next one.
+            let is_news = rule.repeat.is_some() && !is_idempotent(rule) && orders.is_in_effect();
+            self.is_dirty |= is_private || self.shared.record_as(orders, is_news, now);
         }
     }
 
@@ -130,4 +140,20 @@ impl Journal {
         }
         Some(saved)
     }
+}
+
+/// Returns whether an early repetition does no harm. HAProxy and Alertmanager even need one, in
+/// case they have restarted meanwhile, but a command may restart a service that is still starting.
+fn is_idempotent(rule: &ActionRule) -> bool {
+    rule.action.default_repeat().is_some()
+}
+
+/// Returns how long after `now` the rule repeats these orders, if it does.
+fn repeat_in(rule: &ActionRule, orders: &TargetOrders, now: Moment) -> Option<Duration> {
+    let repeat = rule.repeat?;
+    Some(if is_idempotent(rule) {
+        Duration::ZERO
+    } else {
+        repeat.saturating_sub(orders.age(now))
+    })
 }

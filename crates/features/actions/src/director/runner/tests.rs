@@ -10,6 +10,8 @@ use heartprobe_time::BootTime;
 use super::*;
 use crate::{Action, RoutingKey, Webhook};
 
+mod repeats;
+
 const TERM: Term = Term {
     token: None,
     until: BootTime(u64::MAX),
