@@ -7,6 +7,7 @@ use std::{
     os::unix::net::UnixStream,
     path::Path,
     process::Command,
+    sync::mpsc::{self, TryRecvError},
     thread,
     time::{Duration, Instant},
 };
@@ -485,11 +486,15 @@ groups: [{{name: web, labels: {{port: '{port}'}}, targets: [{}]}}]",
 
 /// Asks the name server of the monitor for the hosts of a group.
 fn resolve(net: &Net, group: &str) -> Option<Vec<String>> {
+    resolve_within(net, group, TOLD)
+}
+
+fn resolve_within(net: &Net, group: &str, timeout: Duration) -> Option<Vec<String>> {
     let socket = net
         .monitor
         .enter(|| UdpSocket::bind("127.0.0.1:0"))
         .unwrap();
-    socket.set_read_timeout(Some(TOLD)).unwrap();
+    socket.set_read_timeout(Some(timeout)).unwrap();
     // One question (RFC 1035, section 4.1): a name in labels, type A, class IN.
     let mut question = b"\0\x07\0\0\0\x01\0\0\0\0\0\0".to_vec();
     for label in [group, "hosts", "example", ""] {
@@ -531,6 +536,49 @@ fn dns_answers_with_healthy_hosts_and_never_with_none() {
     until(&HOSTS);
     machines[1].recover(&net, HOSTS[1]);
     until(&HOSTS[1..]);
+}
+
+#[test]
+fn dns_never_lists_a_drained_host_after_a_restart_or_a_changed_rule() {
+    require_root!();
+    let (net, folder) = (Net::new(), folder());
+    let storage = folder.path().to_owned();
+    let mut machines = HOSTS.map(|host| Machine::start(&net, host));
+    let config = |ttl| {
+        let action = format!("dns: {{listen: '127.0.0.1:9853', zone: hosts.example, ttl: {ttl}s}}");
+        config(&action).replace("500ms", "4s")
+    };
+    let daemon = Daemon::run_in(folder, &net.monitor, &config(5));
+    let until = |expected: &[&str]| {
+        let is_answered = || resolve(&net, "web").is_some_and(|hosts| hosts == expected);
+        assert!(eventually(Duration::from_secs(30), is_answered));
+    };
+    daemon.until_state(HOSTS[0], State::Up);
+    machines[0].beats = None;
+    until(&HOSTS[1..]);
+    daemon.until_action_is_saved("drain", HOSTS[0]);
+    thread::scope(|scope| {
+        let (_running, stopped) = mpsc::channel::<()>();
+        let net = &net;
+        scope.spawn(move || {
+            while stopped.try_recv() == Err(TryRecvError::Empty) {
+                let hosts = resolve_within(net, "web", Duration::from_millis(20));
+                assert!(!hosts.unwrap_or_default().contains(&HOSTS[0].into()));
+                thread::sleep(Duration::from_millis(5));
+            }
+        });
+        let daemon = daemon.restart(Signal::KILL);
+        until(&HOSTS[1..]);
+        let mut hold = heartprobe();
+        hold.args(["actions", "hold", "--storage.path"]);
+        assert!(hold.arg(storage).status().unwrap().success());
+        let daemon = daemon.restart(Signal::TERM);
+        daemon.until_logged("all actions are held");
+        until(&HOSTS[1..]);
+        daemon.reload(&config(6));
+        daemon.until_logged_times("listening on 127.0.0.1:9853", 4, Duration::from_secs(30));
+        until(&HOSTS[1..]);
+    });
 }
 
 #[test]

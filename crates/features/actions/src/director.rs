@@ -274,6 +274,7 @@ impl Director {
         let context = ServerContext {
             rule: rule.clone(),
             live: self.options.live.clone(),
+            restored: runner.restore_targets(clock::monotonic()).into(),
             targets: runner.rule_targets.clone(),
             metrics: self.metrics.clone(),
             failure: runner.server_failure.clone(),

@@ -157,6 +157,21 @@ impl RuleRunner {
         !self.rule.dry_run && self.rule.action.format() == Some(&MessageFormat::Alertmanager)
     }
 
+    /// Returns the targets that were out before a restart, or under the rule that this one replaces.
+    pub fn restore_targets(&mut self, now: Moment) -> RuleTargets {
+        if self.rule.action.takes_orders() {
+            return RuleTargets::default();
+        }
+        self.take_over(now);
+        let last = self.verdicts.targets().unwrap_or_default();
+        RuleTargets {
+            active: self.verdicts.active().clone(),
+            unheard: last.unheard.clone(),
+            overrun: last.overrun.clone(),
+            ..RuleTargets::default()
+        }
+    }
+
     /// Suspends the rule.
     pub fn pause(&mut self) {
         self.verdicts.pause();

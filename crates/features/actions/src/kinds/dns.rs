@@ -95,6 +95,7 @@ impl DnsZone {
         let ServerContext {
             rule,
             live,
+            restored,
             targets: rule_targets,
             ..
         } = context;
@@ -111,7 +112,7 @@ impl DnsZone {
         tokio::join!(
             datagrams,
             streams,
-            follow(&rule, &live, &rule_targets, &addresses)
+            follow(&rule, &live, restored, &rule_targets, &addresses)
         );
     }
 
@@ -260,6 +261,7 @@ impl DnsZone {
 async fn follow(
     rule: &Arc<ActionRule>,
     live: &Live,
+    restored: Arc<RuleTargets>,
     rule_targets: &LatestRuleTargets,
     addresses: &LatestGroupAddresses,
 ) {
@@ -270,13 +272,13 @@ async fn follow(
             sleep(CHECK_INTERVAL).await;
             continue;
         }
-        // While the rule may not act, everything stays as it is: at first, everybody is in service.
+        // While the rule may not act, everything stays as it is.
         let before = seen.as_ref().map(|(_, rule_targets)| rule_targets.clone());
         let latest = rule_targets.load_full();
         let decided = latest.as_ref().and_then(|targets| targets.fleet.clone());
         let now = (
             decided.unwrap_or(fleet),
-            latest.or(before).unwrap_or_default(),
+            latest.or(before).unwrap_or_else(|| restored.clone()),
         );
         let is_same = |(fleet, rule_targets): &(Arc<Fleet>, Arc<RuleTargets>)| {
             Arc::ptr_eq(fleet, &now.0) && Arc::ptr_eq(rule_targets, &now.1)

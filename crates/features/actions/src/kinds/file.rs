@@ -207,6 +207,7 @@ impl RenderedFile {
             targets: rule_targets,
             metrics,
             failure,
+            ..
         } = context;
         let this = Arc::new(self);
         let mut seen: Option<FileInputs> = None;

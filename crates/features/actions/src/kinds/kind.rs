@@ -9,7 +9,8 @@ use minijinja::value::Serde;
 use crate::{
     ActionCommand, ActionError, ActionEvent, ActionRule, AgentCheck, DeliveryContext,
     DeliveryError, DnsZone, Haproxy, MessageFormat, RenderedFile, Template, Webhook,
-    kinds::rule_targets::LatestRuleTargets, metrics::ActionMetrics,
+    kinds::rule_targets::{LatestRuleTargets, RuleTargets},
+    metrics::ActionMetrics,
     orders::shared_orders::AdminState,
 };
 
@@ -48,6 +49,8 @@ pub(crate) trait ActionKind: Sync {
 pub(crate) struct ServerContext {
     pub rule: Arc<ActionRule>,
     pub live: Arc<Live>,
+    /// What holds until the rule's first decision, which a hold can delay for long.
+    pub restored: Arc<RuleTargets>,
     pub targets: Arc<LatestRuleTargets>,
     pub metrics: Arc<ActionMetrics>,
     /// Why the server cannot do its work at the moment.

@@ -107,6 +107,7 @@ async fn new_monitor_does_not_put_back_who_may_be_down() {
     let rule_targets = Arc::new(LatestRuleTargets::from_pointee(RuleTargets::default()));
     let metrics = Arc::new(ActionMetrics::new(&Arc::default()));
     let writer = file.follow(ServerContext {
+        restored: Arc::default(),
         rule,
         live: live.clone(),
         targets: rule_targets.clone(),
