@@ -441,6 +441,9 @@ groups: [{{name: web, labels: {{port: '{port}'}}, targets: [{}]}}]",
             values.collect::<Vec<_>>(),
         )
     };
+    // Traefik reloads only if this list differs.
+    let watched = || get("/v1/health/state/any", "/Notes").1[0].clone();
+    assert_eq!(watched(), "address 198.19.0.1, port 80");
     let (index, ports) = get("/v1/catalog/service/web", "/ServicePort");
     assert_eq!(ports, [80; 3]);
     let (later, ports) = thread::scope(|scope| {
@@ -455,6 +458,7 @@ groups: [{{name: web, labels: {{port: '{port}'}}, targets: [{}]}}]",
     });
     assert!(later > index);
     assert_eq!(ports, [81; 3]);
+    assert_eq!(watched(), "address 198.19.0.1, port 81");
 
     let all_checks = |query: &str| get(&format!("/v1/health/state/{query}"), "/Status");
     let (index, before) = all_checks("any");

@@ -8,8 +8,9 @@ use std::{
 
 use axum::{
     Router,
-    extract::{Path, Query, State as Shared},
+    extract::{Path, Query, Request, State as Shared},
     http::StatusCode,
+    middleware::{Next, from_fn_with_state},
     response::{IntoResponse, Response},
     routing::get,
 };
@@ -79,8 +80,18 @@ pub(crate) fn router(live: Arc<Live>) -> Router {
         .route("/v1/health/state/{state}", get(checks))
         .route("/v1/catalog/service/{group}", get(instances))
         .route("/v1/catalog/services", get(groups))
+        .route_layer(from_fn_with_state(live.clone(), require_fleet))
         .route("/v1/agent/self", get(own))
         .with_state(Arc::new(Catalog { live, fleet }))
+}
+
+/// Refuses requests until the first fleet is published, which can be after the web server has
+/// started. A client would take an empty list for the truth, and drop all its servers.
+async fn require_fleet(Shared(live): Shared<Arc<Live>>, request: Request, next: Next) -> Response {
+    if live.whole_fleet().groups.is_empty() && !live.observed.probers.is_ready() {
+        return (StatusCode::SERVICE_UNAVAILABLE, "heartprobe is starting\n").into_response();
+    }
+    next.run(request).await
 }
 
 /// The targets of a group with their health. With `passing`, only those that serve.
@@ -278,6 +289,8 @@ impl Instance {
             "CheckID": "heartprobe",
             "Name": "heartprobe",
             "Status": status,
+            // Traefik's watch ignores a new index unless a field that it knows has changed.
+            "Notes": format!("address {}, port {}", self.address, self.port),
             "Output": format!("{}: {}", reading.verdict.state().name(), reading.cause),
             "ServiceID": self.id,
             "ServiceName": self.service,

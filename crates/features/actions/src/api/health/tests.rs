@@ -1,3 +1,7 @@
+use std::sync::Arc;
+
+use heartprobe_live::snapshot::Live;
+use heartprobe_rows::table::Table;
 use heartprobe_web::testing::{Server, groups};
 use probe_common::index::RowIndex;
 
@@ -40,5 +44,21 @@ fn consul_index_rises_when_flapping_ends() {
     let flapping = index(true);
     assert_eq!(index(true), flapping);
     assert!(index(false) > flapping);
+    server.stop();
+}
+
+#[test]
+fn consul_clients_get_no_empty_list_before_the_first_fleet() {
+    let starting = Live::new(Table::in_memory(1).unwrap().into(), 1, 1);
+    let routes = super::router(Arc::new(starting)).with_state(());
+    let mut server = Server::with_routes(groups(), routes.into());
+    for path in [
+        "health/service/web",
+        "health/state/any",
+        "catalog/service/web",
+        "catalog/services",
+    ] {
+        assert_eq!(server.get(&format!("/v1/{path}")).status, 503, "{path}");
+    }
     server.stop();
 }
