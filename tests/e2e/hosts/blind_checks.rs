@@ -34,6 +34,13 @@ const SYSTEMCTL: &str = r#"case "$*" in
   *SubState*umbrella*) echo SubState=exited ;;
   *SubState*) echo SubState=running ;;
   *User*) echo User=nobody ;;
+  *LoadState*masked*) echo LoadState=masked ;;
+  *LoadState*missing*) echo LoadState=not-found ;;
+  *LoadState*) echo LoadState=loaded ;;
+  *RefuseManualStop*guarded*) echo RefuseManualStop=yes ;;
+  *Refuse*) echo "$3=no" ;;
+  *Id*) echo Id=real.service ;;
+  *restart*) exit 1 ;;
 esac"#;
 
 /// A host in its own network, with a socket in the monitor's place.
@@ -67,7 +74,7 @@ impl Host {
     }
 
     /// Starts an agent that reports and restarts at the first fault of one of these checks.
-    fn start(&self, mut program: Command, checks: &[(&str, &str)], flags: &[&str]) -> Process {
+    fn start(&self, program: Command, checks: &[(&str, &str)], flags: &[&str]) -> Process {
         let services = checks.iter().map(|(name, check)| {
             // A slow handshake on a busy machine would be a fault.
             let timeout = if check.contains("https") { "30s" } else { "2s" };
@@ -76,11 +83,15 @@ impl Host {
                  on_failure: {{command: [echo, {name}], failures: 1}}}}\n"
             )
         });
+        self.start_with(program, &services.collect::<String>(), flags)
+    }
+
+    /// Starts an agent with these items under `services`.
+    fn start_with(&self, mut program: Command, services: &str, flags: &[&str]) -> Process {
         let config = format!(
             "reflect: off\nsocket: agent.sock\nmonitors: ['{}']\nreport: at-once\n\
-             restart_time: 0s\nbeat_interval: 200ms\nservices:\n{}",
+             restart_time: 0s\nbeat_interval: 200ms\nservices:\n{services}",
             self.monitor.at(),
-            services.collect::<String>()
         );
         self.write("agent.yml", &config, 0o644);
         let files = self.files.path().display();
@@ -257,4 +268,40 @@ fn trial_warns_of_another_user_and_of_a_unit_without_a_process() {
     drop(agent);
     host.monitor.forget();
     assert!(!warns_of_user(heartprobe()), "root owns the agent's socket");
+}
+
+#[test]
+fn trial_and_log_say_why_a_unit_cannot_be_restarted() {
+    require_root!();
+    let host = Host::new();
+    let problems = [
+        ("masked.service", "masked.service is masked"),
+        ("missing.service", "systemd has no unit missing.service"),
+        ("guarded.service", "guarded.service has RefuseManualStop"),
+        (
+            "alias.service",
+            "alias.service is an alias, and polkit sees only the name real.service",
+        ),
+    ];
+    let units = problems.iter().map(|(unit, _)| *unit);
+    let services = units.chain(["real.service", "real"]).map(|unit| {
+        format!(
+            "  - {{name: {unit}, check: {{command: ['false']}}, \
+             on_failure: {{restart: {unit}, failures: 1}}}}\n"
+        )
+    });
+    let services: String = services.collect();
+    let mut trial = host.start_with(heartprobe_as_nobody(), &services, &["--check"]);
+    trial.exit(RUN);
+    let said = trial.stdout();
+    assert_eq!(said.matches("  restart ").count(), problems.len(), "{said}");
+    let agent = host.start_with(heartprobe_as_nobody(), &services, &[]);
+    for (_, problem) in problems {
+        assert!(said.contains(&format!("WARNING: {problem}")), "{said}");
+        until_logged(&agent, &format!("exited with 1; {problem}"));
+    }
+    until_logged(
+        &agent,
+        "-- real: exited with 1; if systemd does not allow it",
+    );
 }

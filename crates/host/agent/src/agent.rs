@@ -307,7 +307,8 @@ impl Agent {
             && let Some(restart) = service.due_restart(memory, now)
         {
             let counters = self.metrics.restarts(&service.name);
-            self.restarts.start(&service.name, restart, counters);
+            self.restarts
+                .start(&service.name, restart, service.awaits_start(), counters);
         }
         self.beat(|index| is_beat_due && index == report.service);
     }

@@ -20,7 +20,7 @@ const DOUBLINGS: u32 = 6;
 pub struct RestartConfig {
     /// What restarts it.
     pub command: CommandCheck,
-    /// The unit that the command restarts, if a start by systemd should be waited for.
+    /// The unit that the command restarts, if it is known.
     pub unit: Option<String>,
     /// When.
     pub limits: RestartLimits,
@@ -86,6 +86,12 @@ impl RestartHistory {
         self.in_vain > 1
     }
 
+    /// Notes that the command of a restart has begun. Waiting for a start by systemd does not
+    /// count against `per_hour`, or deploys would use up the restarts.
+    pub fn begin(&mut self, now: Instant) {
+        self.restarts.push_back(now);
+    }
+
     /// Notes that a restart has ended, with or without success.
     pub fn end(&mut self, now: Instant) {
         self.ended = Some(now);
@@ -110,7 +116,6 @@ impl RestartHistory {
         }
         self.logged = None;
         self.in_vain += 1;
-        self.restarts.push_back(now);
         RestartStep::Restart
     }
 
@@ -172,6 +177,7 @@ mod tests {
                     RestartStep::Wait => {}
                     RestartStep::Restart => {
                         times.push(second);
+                        history.begin(at(second));
                         history.end(at(second));
                     }
                     RestartStep::Refuse(obstacle) => obstacles.push(obstacle),
@@ -215,6 +221,18 @@ mod tests {
     }
 
     #[test]
+    fn starts_that_were_only_waited_for_use_up_no_restart() {
+        let (mut history, mut now) = (RestartHistory::default(), Instant::now());
+        for _ in 0..=LIMITS.per_hour {
+            let steps = [(); 3].map(|()| history.fail(LIMITS, Some(10), now));
+            assert_eq!(steps[2], RestartStep::Restart);
+            history.end(now);
+            history.pass();
+            now += Duration::from_mins(1);
+        }
+    }
+
+    #[test]
     fn host_short_of_memory_restarts_nothing() {
         let now = Instant::now();
         let mut history = RestartHistory::default();
@@ -251,6 +269,7 @@ mod tests {
                 failed += 1;
                 if history.fail(LIMITS, Some(10), now) == RestartStep::Restart {
                     prop_assert!(failed >= LIMITS.failures);
+                    history.begin(now);
                     restarts.push(now);
                     let recent = restarts.iter().filter(|&&at| now - at < HOUR).count();
                     prop_assert!(recent <= LIMITS.per_hour as usize);

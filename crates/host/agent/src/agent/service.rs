@@ -275,6 +275,19 @@ impl ServiceWatch {
         self.watched.as_ref()?.on_failure.as_ref()
     }
 
+    /// Returns whether its restart waits for a start that systemd has begun. A start that hangs is
+    /// waited for only once.
+    pub fn awaits_start(&self) -> bool {
+        (self.watched.as_ref()).is_some_and(|watched| !watched.restarts.is_repeated())
+    }
+
+    /// Notes that the command of its restart has begun.
+    pub fn begin_restart(&mut self, now: Instant) {
+        if let Some(watched) = &mut self.watched {
+            watched.restarts.begin(now);
+        }
+    }
+
     /// Notes that its restart has ended.
     pub fn end_restart(&mut self, now: Instant) {
         if let Some(watched) = &mut self.watched {
@@ -309,11 +322,7 @@ impl ServiceWatch {
             }
             RestartStep::Wait | RestartStep::Restart => {}
         }
-        (step == RestartStep::Restart).then(|| RestartConfig {
-            // A start that hangs is waited for only once.
-            unit: (restart.unit.clone()).filter(|_| !watched.restarts.is_repeated()),
-            ..restart.clone()
-        })
+        (step == RestartStep::Restart).then(|| restart.clone())
     }
 
     /// Logs if its check has not ended for too long.

@@ -20,7 +20,7 @@ use crate::{
         endpoint::{EndpointName, MonitorEndpoint},
         socket::BeatSocket,
     },
-    checks::Check,
+    checks::{Check, restart_problem},
     config::{AgentConfig, OWN, ServiceConfig},
 };
 
@@ -72,7 +72,7 @@ pub async fn run(config: AgentConfig) -> anyhow::Result<Trial> {
                     .ask(monitor, BeatSocket::open(config.keys).await)
                     .await,
             };
-            (index, row)
+            (index, vec![row])
         });
     }
     let (before, has_checks) = (tasks.len(), !config.services.is_empty());
@@ -81,14 +81,16 @@ pub async fn run(config: AgentConfig) -> anyhow::Result<Trial> {
             let row = ResultRow {
                 found: try_check(&service).await,
                 what: service.check.to_string(),
-                name: service.name,
+                name: service.name.clone(),
             };
-            (before + index, row)
+            let mut rows = vec![row];
+            rows.extend(restart_warning(&service).await);
+            (before + index, rows)
         });
     }
     let mut rows = tasks.join_all().await;
     rows.sort_by_key(|(index, _)| *index);
-    let mut rows: Vec<_> = rows.into_iter().map(|(_, row)| row).collect();
+    let mut rows: Vec<_> = rows.into_iter().flat_map(|(_, rows)| rows).collect();
     if has_checks && let Some(user) = user::other_user(config.socket.as_deref()).await {
         rows.push(ResultRow {
             name: OWN.into(),
@@ -120,6 +122,16 @@ async fn try_check(service: &ServiceConfig) -> Result<String, Problem> {
         )));
     }
     Ok(format!("works, {}", show_duration(took)))
+}
+
+/// Returns a warning if `on_failure` may be unable to restart the service's unit.
+async fn restart_warning(service: &ServiceConfig) -> Option<ResultRow> {
+    let unit = service.on_failure.as_ref()?.unit.as_ref()?;
+    Some(ResultRow {
+        name: service.name.clone(),
+        what: format!("restart {unit}"),
+        found: Err(Problem::Warning(restart_problem(unit).await?)),
+    })
 }
 
 /// Asks a monitor whether it knows these services of this host. The query is a beat with the number 0, which changes nothing on the

@@ -55,6 +55,26 @@ pub async fn is_starting(unit: &str) -> bool {
         && (unit_property(unit, "SubState").await).is_some_and(|state| STARTING.contains(&&*state))
 }
 
+/// Returns why `systemctl restart` may fail for a unit whatever its state, if systemd shows a reason.
+pub async fn restart_problem(unit: &str) -> Option<String> {
+    match &*unit_property(unit, "LoadState").await? {
+        "loaded" => {}
+        "not-found" => return Some(format!("systemd has no unit {unit}")),
+        "masked" => return Some(format!("{unit} is masked")),
+        state => return Some(format!("systemd cannot load {unit}: {state}")),
+    }
+    for setting in ["RefuseManualStart", "RefuseManualStop"] {
+        if unit_property(unit, setting).await? == "yes" {
+            return Some(format!("{unit} has {setting}=yes"));
+        }
+    }
+    let id = unit_property(unit, "Id").await?;
+    // systemctl appends this suffix to a name that has none.
+    (id != unit && id.strip_suffix(".service") != Some(unit)).then(|| {
+        format!("{unit} is an alias, and polkit sees only the name {id}: write that name in on_failure and in the rule for polkit")
+    })
+}
+
 /// Returns a property of a unit, if systemd can be asked.
 pub async fn unit_property(unit: &str, name: &str) -> Option<String> {
     let command = CommandCheck::of(&["systemctl", "show", "--property", name, "--", unit]);

@@ -15,7 +15,7 @@ use tokio::{
 use super::RestartConfig;
 use crate::{
     agent::service::ServiceWatch,
-    checks::{Failure, Fault, is_starting, unit_property},
+    checks::{Failure, Fault, is_starting, restart_problem, unit_property},
 };
 
 /// How long a restart may take, unless its `wait` is longer.
@@ -24,9 +24,10 @@ const TIME_LIMIT: Duration = Duration::from_mins(10);
 /// How often a unit that is starting is looked at.
 const START_POLL: Duration = Duration::from_secs(1);
 
-/// What the log adds when `systemctl` fails. Its exit code does not tell whether it was allowed.
+/// What the log adds when `systemctl` fails, and its unit shows no reason. Its exit code does not
+/// tell whether it was allowed.
 const SYSTEMD_ADVICE: &str =
-    "; if systemd does not allow it, add a rule for polkit: /usr/share/heartprobe/polkit.rules";
+    "if systemd does not allow it, add a rule for polkit: /usr/share/heartprobe/polkit.rules";
 
 /// The restarts that are under way. They outlive a reload.
 #[derive(Debug)]
@@ -56,6 +57,9 @@ impl RestartNews {
         for service in services {
             if let Some(phase) = phase.filter(|_| service.name == restart.service) {
                 service.notes.add_restart(restart.number, phase, now);
+                if phase == RestartPhase::Started {
+                    service.begin_restart(now);
+                }
             }
             if *phase != Some(RestartPhase::Started) && restart.covers(service) {
                 service.end_restart(now);
@@ -99,8 +103,15 @@ impl RunningRestarts {
         self.running.values().any(|restart| restart.covers(service))
     }
 
-    /// Begins a restart. It increments one of `counters`: the first on failure, else the second.
-    pub fn start(&mut self, service: &str, config: RestartConfig, counters: [IntCounter; 2]) {
+    /// Begins a restart, unless it `awaits_start` and systemd is starting its unit. It increments
+    /// one of `counters`: the first on failure, else the second.
+    pub fn start(
+        &mut self,
+        service: &str,
+        config: RestartConfig,
+        awaits_start: bool,
+        counters: [IntCounter; 2],
+    ) {
         let restart = Restart {
             service: service.into(),
             number: clock::unix_millis(),
@@ -110,7 +121,7 @@ impl RunningRestarts {
         let begun = self.begun.0.clone();
         let task = self
             .tasks
-            .spawn(run(restart.clone(), config, counters, begun));
+            .spawn(run(restart.clone(), config, awaits_start, counters, begun));
         self.running.insert(task.id(), restart);
     }
 
@@ -148,6 +159,7 @@ impl RunningRestarts {
 async fn run(
     restart: Restart,
     config: RestartConfig,
+    awaits_start: bool,
     counters: [IntCounter; 2],
     begun: mpsc::UnboundedSender<Restart>,
 ) -> Option<RestartPhase> {
@@ -160,18 +172,19 @@ async fn run(
     let limit = limits.wait.max(TIME_LIMIT);
     // A start that systemd has begun, as after a boot, takes the place of this restart,
     // unless it fails.
-    if let Some(unit) = unit
-        && is_starting(&unit).await
+    if let Some(unit) = &unit
+        && awaits_start
+        && is_starting(unit).await
     {
         tracing::warn!(service = %name, "{name} is not restarted yet, because systemd is starting {unit}");
         let started = async {
-            while is_starting(&unit).await {
+            while is_starting(unit).await {
                 sleep(START_POLL).await;
             }
         };
         // After a timeout, the checks decide again.
         let _ = timeout(limit, started).await;
-        let state = unit_property(&unit, "ActiveState").await;
+        let state = unit_property(unit, "ActiveState").await;
         if !matches!(state.as_deref(), Some("failed" | "inactive")) {
             return None;
         }
@@ -185,7 +198,14 @@ async fn run(
     let error = match timeout(limit, command.run_and_log(errors)).await {
         Ok(Ok(())) => None,
         Ok(Err(Failure::Broken(exit @ Fault::Exit(_)))) if command.program() == "systemctl" => {
-            Some(format!("{exit}{SYSTEMD_ADVICE}"))
+            let problem = match &unit {
+                Some(unit) => restart_problem(unit).await,
+                None => None,
+            };
+            Some(format!(
+                "{exit}; {}",
+                problem.as_deref().unwrap_or(SYSTEMD_ADVICE)
+            ))
         }
         Ok(Err(Failure::Broken(fault))) => Some(fault.to_string()),
         Ok(Err(Failure::Unclear(why))) => Some(why.to_string()),
@@ -221,10 +241,10 @@ mod tests {
             },
         };
         let (mut restarts, metrics) = (RunningRestarts::default(), Metrics::new());
-        restarts.start("a", config.clone(), metrics.restarts("a"));
+        restarts.start("a", config.clone(), true, metrics.restarts("a"));
         assert_eq!(restarts.abort().await.unwrap().phase, None);
 
-        restarts.start("a", config, metrics.restarts("a"));
+        restarts.start("a", config, true, metrics.restarts("a"));
         let phases = [restarts.next().await, restarts.abort().await];
         assert_eq!(
             phases.map(|news| news.unwrap().phase),
