@@ -96,6 +96,7 @@ pub const PLAYS: &[Play] = &[
         SetUp::Database,
         &[
             event("--check as root", "check_as_root", 0, 0),
+            event("temporary files", "write_temporary_files", 0, 0),
             UNATTENDED_CRASH,
             REBOOT,
         ],

@@ -186,3 +186,11 @@ END
   grep 'WARNING: postgresql.service is active without a process' said
   grep 'WARNING: the agent runs as heartprobe' said
 }
+
+# Runs mktemp in the agent's sandbox, as a check would.
+write_temporary_files() {
+  sed -E '/^(Restart|Watchdog|RuntimeDirectory|RemoveIPC)/d; s/^Type=.*/Type=oneshot/
+    s|^ExecStart=.*|ExecStart=/bin/sh -c "mktemp \&\& mktemp -p /var/tmp"|' \
+    /deploy/heartprobe-agent.service >/run/systemd/system/sandboxed.service
+  systemctl start sandboxed
+}
