@@ -149,7 +149,8 @@ http {{
     process
 }
 
-/// Kills a host, makes another one a zombie, and lets both recover, one after the other.
+/// Kills a host, makes another one a zombie, and lets both recover, one after the other. Then the
+/// monitor loses all hosts, which still serve.
 fn requests_go_only_where_they_are_served(
     action: &str,
     balancer: impl Fn(&Net, &Path) -> Process,
@@ -203,6 +204,12 @@ fn requests_go_only_where_they_are_served(
         .filter(|answer| answer.page.is_err())
         .collect();
     assert!(failed.is_empty(), "{failed:?}\n{}", balancer.stderr());
+
+    for (machine, serving) in machines.iter_mut().zip([&HOSTS[1..], &HOSTS[1..], &HOSTS]) {
+        machine.host.now(silent());
+        machine.beats = None;
+        client.until_served_by(serving);
+    }
 }
 
 #[test]

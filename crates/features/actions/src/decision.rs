@@ -9,6 +9,7 @@
 //! | [`coverage`] | Which hosts does the rule select? |
 //! | [`announcements`] | Which verdict does the rule see, given its services and any announced restart? |
 //! | [`observation`], [`parent_returns`] | How fresh is a verdict, and what has just changed? |
+//! | [`awaited`] | Which services must be heard before a host has recovered? |
 //! | [`drain`], [`standing`] | Which hosts are out of a load balancer? |
 //! | [`selection`] | Which hosts get a command or a webhook? |
 //! | [`limits`] | What do `at_most` and `per_minute` allow? |
@@ -16,6 +17,7 @@
 //! | [`notices`] | Which message about an incident is due? |
 
 pub mod announcements;
+pub mod awaited;
 pub mod conditions;
 pub mod coverage;
 pub mod drain;

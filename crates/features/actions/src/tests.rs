@@ -1,5 +1,6 @@
 //! When one rule starts and ends its action.
 
+mod failing_open;
 mod histories;
 mod named_services;
 pub mod pool;

@@ -29,7 +29,7 @@ pub enum RuleLimit {
     AtMost,
     /// The rule has started as often within a minute as it may.
     PerMinute,
-    /// No host of the group is up, so its zombies stay in service.
+    /// No host of the group is up, so its failed hosts stay in service.
     NoneUp,
 }
 

@@ -140,27 +140,32 @@ impl<'a> RuleVerdicts<'a> {
     /// Returns whether the rule acts on zombies, and a service of a host is dead or unheard.
     pub fn awaits_services(self, host: TargetIndex) -> bool {
         self.rule.lists(State::Zombie) && self.has_dead_service(host)
-            || self.has_unheard_service(host)
+            || self.unheard_services(host).next().is_some()
     }
 
-    /// Returns whether the rule would act on a host if a service without a verdict turned out dead.
-    pub fn has_unheard_service(self, host: TargetIndex) -> bool {
-        self.has_service_in(host, &[State::Pending, State::Unknown])
+    /// Returns the services without a verdict that would make the rule act if they turned out dead.
+    pub fn unheard_services(self, host: TargetIndex) -> impl Iterator<Item = &'a Service> {
+        self.services_in(host, &[State::Pending, State::Unknown], RARE_BEATS)
     }
 
-    /// Returns the same for the services that have not been judged at all, which takes at most a
-    /// session timeout.
-    pub fn has_pending_service(self, host: TargetIndex) -> bool {
-        self.has_service_in(host, &[State::Pending])
+    /// Returns whether such a service has never been judged, and should beat within `time`.
+    pub fn expects_first_beat(self, host: TargetIndex, time: Duration) -> bool {
+        let mut pending = self.services_in(host, &[State::Pending], time);
+        pending.next().is_some()
     }
 
-    fn has_service_in(self, host: TargetIndex, states: &[State]) -> bool {
-        self.rule.lists(State::Zombie)
-            && self.services_of(host).any(|(index, service)| {
-                let limits = service.policy.limits(0);
-                states.contains(&self.overview.service_verdict(index).state())
-                    && limits.interval < nanos(RARE_BEATS)
-            })
+    fn services_in(
+        self,
+        host: TargetIndex,
+        states: &'static [State],
+        beats_within: Duration,
+    ) -> impl Iterator<Item = &'a Service> {
+        let services = self.services_of(host).filter(move |(index, service)| {
+            self.rule.lists(State::Zombie)
+                && states.contains(&self.overview.service_verdict(*index).state())
+                && service.policy.limits(0).interval < nanos(beats_within)
+        });
+        services.map(|(_, service)| service)
     }
 
     /// Returns whether a service of a host has yet to return from a restart. One that is merely

@@ -5,6 +5,9 @@
 //! 2. The places are `at_most` of the whole group. One host always stays in service.
 //! 3. The places go to the hosts in the order of [`Rank`].
 //! 4. The last host that is up is never drained.
+//! 5. While no host is up, only dead hosts are drained, and none if all are dead. The fault may be
+//!    in the check, the agents or the monitor.
+//! 6. While every host is in a window, no working host is drained. Such a window silences pages.
 //!
 //! With `at_most: 100%`, every matching or flapping host is out.
 //!
@@ -15,6 +18,7 @@ use heartprobe_live::events::Subject;
 use heartprobe_time::Moment;
 
 use super::limits::ActionLimits;
+use crate::board::effects::RuleLimit;
 
 /// What the last verdict on a host has said.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -27,7 +31,8 @@ pub enum Health {
     /// It is new, and its services have not been heard.
     Unheard,
     Zombie,
-    /// It is dead, or `critical` for a rule that lists this state.
+    /// It is `critical`, and the rule lists this state. It ranks as dead.
+    Critical,
     Dead,
     /// It is behind a dead parent.
     CutOff,
@@ -51,6 +56,16 @@ pub enum Claim {
     Flapping,
 }
 
+/// Whether a host's present verdict matches the rule.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Match {
+    #[default]
+    No,
+    /// The verdict is too old to start an action.
+    Stale,
+    Fresh,
+}
+
 /// A host of a group. The default is one that is up and in service.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PoolHost {
@@ -58,17 +73,14 @@ pub struct PoolHost {
     pub claim: Option<Claim>,
     pub in_window: bool,
     pub is_out: bool,
-    /// Whether it matches the rule by a fresh verdict. Otherwise it can take a place, but is left
-    /// as it is.
-    pub may_leave: bool,
+    pub matches: Match,
 }
 
 /// The order in which hosts get the places.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Rank {
     DownInWindow,
-    /// A load balancer cannot see a zombie's failure. But while no host is up, the check itself may
-    /// be at fault, and no zombie is drained.
+    /// A load balancer may not see a zombie's failure.
     Zombie,
     Dead,
     CutOff,
@@ -85,15 +97,40 @@ impl PoolHost {
         self.in_window
             && matches!(
                 self.health,
-                Health::Zombie | Health::Dead | Health::Restarting
+                Health::Zombie | Health::Critical | Health::Dead | Health::Restarting
             )
     }
 
+    /// A dead host costs capacity even if the rule leaves it to the load balancer.
     fn has_failed(self) -> bool {
+        self.is_dead() || self.rank(false) == Some(Rank::Zombie)
+    }
+
+    const fn is_dead(self) -> bool {
         matches!(
-            self.rank(false),
-            Some(Rank::Zombie | Rank::Dead | Rank::CutOff)
+            self.health,
+            Health::Critical | Health::Dead | Health::CutOff
         )
+    }
+
+    /// Returns the placement of a host that is not drained. `is_refused`: it matches in vain.
+    fn in_service(self, none_up: bool, is_refused: bool) -> Placement {
+        let serves = match self.health {
+            _ if none_up => true,
+            // While another host is up, requests to these would only fail.
+            Health::Dead | Health::CutOff => false,
+            // The last run may have drained it, for a verdict that will soon be fresh.
+            Health::Zombie => is_refused || self.matches != Match::Stale,
+            _ => is_refused,
+        };
+        Placement {
+            traffic: if serves {
+                Traffic::On
+            } else {
+                Traffic::Unchanged
+            },
+            held_back: None,
+        }
     }
 
     const fn rank(self, exempts_windows: bool) -> Option<Rank> {
@@ -103,7 +140,7 @@ impl PoolHost {
             (_, Some(Claim::Flapping)) => Rank::Flapping,
             _ if exempts_windows && self.is_down_in_window() => Rank::DownInWindow,
             (Health::Zombie, _) => Rank::Zombie,
-            (Health::Dead, _) => Rank::Dead,
+            (Health::Critical | Health::Dead, _) => Rank::Dead,
             (Health::Restarting, _) => Rank::Restarting,
             (Health::Up | Health::Unconfirmed | Health::Unheard, _) => Rank::Working,
         })
@@ -122,13 +159,23 @@ pub struct Pool<'a> {
     pub hosts: Vec<(&'a Subject, PoolHost)>,
 }
 
+/// What a load balancer is to do with a host.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Traffic {
+    Off,
+    /// It has to serve, whatever its verdict.
+    On,
+    /// The rule does not drain it, but only the verdict `up` undoes an earlier drain. This differs
+    /// from `On` only for HAProxy's agent check, because HAProxy remembers the last answer.
+    Unchanged,
+}
+
 /// What the rule does with a host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Placement {
-    InService,
-    /// It matches, but has to stay in service.
-    HeldBack,
-    Out,
+pub struct Placement {
+    pub traffic: Traffic,
+    /// The limit that keeps it in service although it matches.
+    pub held_back: Option<RuleLimit>,
 }
 
 /// The result for a group.
@@ -146,6 +193,17 @@ impl Pool<'_> {
     fn count(&self, is_counted: impl Fn(PoolHost) -> bool) -> usize {
         let hosts = self.hosts.iter();
         hosts.filter(|(_, host)| is_counted(*host)).count()
+    }
+
+    /// Returns the ranks and positions of the hosts, in the order in which they get the places.
+    fn ranked(&self, exempts: bool) -> impl Iterator<Item = (Rank, usize)> {
+        let hosts = self.hosts.iter().enumerate();
+        let ranked = hosts.filter_map(|(number, (name, host))| {
+            Some((host.rank(exempts)?, !host.is_out, host.claim, *name, number))
+        });
+        let mut ranked: Vec<_> = ranked.collect();
+        ranked.sort_unstable();
+        ranked.into_iter().map(|(rank, .., number)| (rank, number))
     }
 
     /// Decides which hosts are out.
@@ -169,37 +227,42 @@ impl Pool<'_> {
         }
         let is_overrun = with_rank(Rank::Zombie) + with_rank(Rank::Dead) > free.max(places);
 
-        let ranked = self
-            .hosts
-            .iter()
-            .zip(0..)
-            .filter_map(|((name, host), number)| {
-                Some((host.rank(exempts)?, !host.is_out, host.claim, *name, number))
-            });
-        let mut ranked: Vec<(_, _, _, _, usize)> = ranked.collect();
-        ranked.sort_unstable();
-        let mut placements = vec![Placement::InService; self.hosts.len()];
-        for (rank, .., number) in ranked {
+        let whole = self.hosts.len() + others;
+        let none_up = is_limited && !may_serve;
+        let all_dead = is_limited && self.count(PoolHost::is_dead) == whole;
+        let all_in_window = is_limited && self.count(|host| host.in_window) == whole;
+
+        let in_service = |(_, host): &(_, PoolHost)| host.in_service(none_up, false);
+        let mut placements: Vec<_> = self.hosts.iter().map(in_service).collect();
+        for (rank, number) in self.ranked(exempts) {
             let host = self.hosts[number].1;
             let (is_up, may_be_up) = (host.health == Health::Up, host.health.may_serve());
-            let is_needed = is_limited
-                && match rank {
-                    Rank::Flapping if !spares_flapping => true,
-                    Rank::Zombie => !may_serve,
-                    _ => is_up && up == 1 || may_be_up && maybe_up == 1,
-                };
+            let is_last = is_up && up == 1 || may_be_up && maybe_up == 1;
+            let is_needed = is_last || rank == Rank::Flapping && !spares_flapping;
             let has_matched = matches!(host.claim, Some(Claim::Matched(_)));
-            if rank != Rank::DownInWindow {
-                if is_needed || free == 0 {
-                    if has_matched {
-                        placements[number] = Placement::HeldBack;
-                    }
-                    continue;
+            let stays = |limit: Option<RuleLimit>| Placement {
+                held_back: limit.filter(|_| has_matched),
+                ..host.in_service(none_up, has_matched)
+            };
+            let refusal = match rank {
+                Rank::DownInWindow => None,
+                // Nothing has failed, so this is no limit to warn of.
+                Rank::Working if all_in_window => Some(stays(None)),
+                _ if all_dead || none_up && rank != Rank::Dead => {
+                    Some(stays(Some(RuleLimit::NoneUp)))
                 }
-                free -= 1;
-            }
-            if host.is_out || has_matched && host.may_leave {
-                placements[number] = Placement::Out;
+                _ if is_limited && is_needed || free == 0 => Some(stays(Some(RuleLimit::AtMost))),
+                _ => {
+                    free -= 1;
+                    None
+                }
+            };
+            // Without a fresh match, a host takes its place but is left as it is.
+            let may_leave = has_matched && host.matches == Match::Fresh;
+            if let Some(placement) = refusal {
+                placements[number] = placement;
+            } else if host.is_out || may_leave {
+                placements[number].traffic = Traffic::Off;
                 up -= usize::from(is_up);
                 maybe_up -= usize::from(may_be_up);
             }

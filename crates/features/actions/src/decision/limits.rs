@@ -51,8 +51,10 @@ pub struct RuleDecision {
     pub ended: Vec<Subject>,
     /// How many more it would act on with `at_most: 100%`, by group.
     pub over_at_most: BTreeMap<Arc<str>, usize>,
-    /// The groups among these whose zombies stay in service, because no host is up.
+    /// The groups among these whose failed hosts stay in service, because no host is up.
     pub none_up: BTreeSet<Arc<str>>,
+    /// Whether those hosts are not all zombies.
+    pub spares_silent_hosts: bool,
     /// How many more wait because of `per_minute`.
     pub over_per_minute: usize,
     /// The subjects that these figures count.
@@ -60,6 +62,15 @@ pub struct RuleDecision {
 }
 
 impl RuleDecision {
+    /// Names the hosts that stay in service because no host is up.
+    pub const fn spared(&self) -> &'static str {
+        if self.spares_silent_hosts {
+            "failed hosts"
+        } else {
+            "zombies"
+        }
+    }
+
     /// Notes that a limit keeps the rule from acting on a subject.
     pub fn hold_back(&mut self, subject: &Subject, limit: RuleLimit) {
         let group = &subject.target().group;

@@ -5,17 +5,15 @@
 use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::State;
 
-use super::drain::{Claim, Health, PoolHost};
+use super::drain::{Claim, Health, Match, PoolHost};
 use crate::ReportedState;
 
 /// What the monitor knows of a host at present.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Evidence {
     Verdict(Health),
-    /// It has not been judged since the monitor started.
+    /// It, or a service that it waits for, has not been judged.
     Pending,
-    /// It replies, but its services have not been heard.
-    Unheard,
     /// It is `unknown` or misses pings, or a service has yet to return.
     Inconclusive,
 }
@@ -30,6 +28,38 @@ pub struct Sighting {
     pub is_fresh: bool,
     pub in_window: bool,
     pub is_flapping: bool,
+}
+
+/// Where the last decision has left a host.
+#[derive(Clone, Copy)]
+enum Stage {
+    InService,
+    /// It has matched since this time, but has not been drained.
+    HeldBack(Moment),
+    /// It has matched since this time, and is out.
+    Drained(Moment),
+    /// It has recovered, and is out only because it flaps.
+    Settling,
+}
+
+impl Stage {
+    const fn of(host: PoolHost) -> Self {
+        match (host.claim, host.is_out) {
+            (Some(Claim::Matched(since)), true) => Self::Drained(since),
+            (Some(Claim::Matched(since)), false) => Self::HeldBack(since),
+            (_, true) => Self::Settling,
+            (_, false) => Self::InService,
+        }
+    }
+}
+
+/// Whether a host works, by its current verdict or else by its last one.
+#[derive(Clone, Copy)]
+enum Condition {
+    Up,
+    WasUp,
+    Down,
+    WasDown,
 }
 
 /// The default is that of a host that is up and in service.
@@ -55,7 +85,8 @@ impl Standing {
         standing.host.claim = Some(Claim::Matched(Moment(0)));
         standing.host.health = match reason.and_then(ReportedState::state) {
             Some(State::Zombie) => Health::Zombie,
-            Some(State::Dead | State::Critical) => Health::Dead,
+            Some(State::Critical) => Health::Critical,
+            Some(State::Dead) => Health::Dead,
             _ => Health::Up,
         };
         standing
@@ -71,49 +102,56 @@ impl Standing {
 
     /// Returns whether there is nothing to remember.
     pub fn is_plain(self) -> bool {
-        let in_window = self.host.in_window;
-        let mut plain = Self::default();
-        plain.host.in_window = in_window;
-        self == plain
+        self == Self::default()
     }
 
     /// Returns the standing after a look at `now`. The host must match for `wait` (ns).
     pub fn after(self, seen: Sighting, wait: u64, now: Moment) -> Self {
-        let last = self.host;
-        let (health, is_current) = match seen.evidence {
-            Evidence::Verdict(health) => (health, health != Health::CutOff),
-            Evidence::Unheard if last.health.may_serve() => (Health::Up, true),
-            Evidence::Inconclusive if last.health == Health::Up => (Health::Unconfirmed, false),
-            _ => (last.health, false),
+        use Condition::{Down, Up, WasDown, WasUp};
+        use Stage::{Drained, HeldBack, InService, Settling};
+
+        let (health, condition) = match (seen.evidence, self.host.health) {
+            (Evidence::Verdict(Health::Up), _) => (Health::Up, Up),
+            (Evidence::Verdict(Health::CutOff), _) => (Health::CutOff, WasDown),
+            (Evidence::Verdict(health), _) => (health, Down),
+            (Evidence::Inconclusive, Health::Up) => (Health::Unconfirmed, WasUp),
+            (_, last) if last.may_serve() => (last, WasUp),
+            (_, last) => (last, WasDown),
         };
-        let is_up = is_current && health == Health::Up;
         // For a rule that matches both `critical` and `dead`, the wait continues across the change.
         let reason = seen
             .reason
             .map(|(reason, since)| (reason, self.reason.map_or(since, |(_, first)| first)));
-        let since = reason.map(|(_, since)| since);
-        // A host that is out stays so until it is up, whatever its state is meanwhile.
-        let is_down = !health.may_serve() && (last.is_out || !is_current);
-        let claim = match (last.claim, since) {
-            (Some(Claim::Matched(_)), Some(_)) => last.claim,
-            (Some(Claim::Matched(_)), None) if is_down || last.is_out && !is_up => last.claim,
-            (_, Some(since)) if last.is_out || seen.is_fresh && now.since(since) >= wait => {
-                Some(Claim::Matched(since))
+        let matched = |since| Some(Claim::Matched(since));
+        let claim = match (Stage::of(self.host), reason, condition) {
+            (InService, Some((_, since)), _) if seen.is_fresh && now.since(since) >= wait => {
+                matched(since)
             }
-            _ if last.is_out && is_down => Some(Claim::Matched(now)),
-            _ if last.is_out && (seen.is_flapping || !is_up) => Some(Claim::Flapping),
-            _ => None,
+            (HeldBack(since) | Drained(since), Some(_), _)
+            | (Settling, Some((_, since)), _)
+            | (HeldBack(since), None, WasDown)
+            // A drained host stays out until it is up, whatever its state is meanwhile.
+            | (Drained(since), None, WasUp | Down | WasDown) => matched(since),
+            (Settling, None, Down | WasDown) => matched(now),
+            (Settling, None, WasUp) => Some(Claim::Flapping),
+            (Drained(_) | Settling, None, Up) => seen.is_flapping.then_some(Claim::Flapping),
+            (InService | HeldBack(_), ..) => None,
+        };
+        let matches = match reason {
+            None => Match::No,
+            Some(_) if seen.is_fresh => Match::Fresh,
+            Some(_) => Match::Stale,
         };
         Self {
             host: PoolHost {
                 health,
                 claim,
                 in_window: seen.in_window,
-                is_out: last.is_out,
-                may_leave: reason.is_some() && seen.is_fresh,
+                matches,
+                ..self.host
             },
             reason,
-            is_new: self.is_new,
+            ..self
         }
     }
 }

@@ -167,6 +167,8 @@ impl AgentCheck {
         }
     }
 
+    /// Puts the rule's decision into HAProxy's words. For a host that the rule neither drains nor
+    /// needs, the word follows the verdict: unlike a file, an answer can leave a server as it is.
     pub(crate) fn word_for(
         &self,
         verdicts: RuleVerdicts<'_>,
@@ -175,23 +177,20 @@ impl AgentCheck {
     ) -> Option<String> {
         let fleet = &verdicts.overview.fleet;
         let server = Subject::Target(fleet.id_of(fleet.target(host)?));
-        let (state, is_active) = (
-            verdicts.of_host(host)[0].state(),
-            targets.active.contains(&server),
-        );
+        let state = verdicts.of_host(host)[0].state();
         // A monitor without saved state does not know which servers it has drained.
         let is_learning = || {
             verdicts.overview.own.live.observed.probers.age() < LEARNING_TIME
-                && verdicts.has_pending_service(host)
+                && verdicts.expects_first_beat(host, LEARNING_TIME)
         };
-        let is_tolerated = targets.tolerated.contains(&server);
-        Some(match state {
-            // An empty line would leave it drained, and HAProxy could lose all servers.
-            State::Zombie | State::Critical if is_tolerated => self.word(State::Up, false),
-            _ if is_active || is_tolerated => self.word(state, is_active),
-            _ if targets.unheard.contains(&server) || is_learning() => return None,
-            _ => self.word(state, false),
-        })
+        if targets.active.contains(&server) {
+            Some(self.word(state, true))
+        } else if targets.tolerated.contains(&server) {
+            Some(self.word(if state.is_up() { state } else { State::Up }, false))
+        } else {
+            let is_unheard = targets.unheard.contains(&server) || is_learning();
+            (!is_unheard).then(|| self.word(state, false))
+        }
     }
 
     /// Returns the word for a server in this state, which the rule acts on or not.

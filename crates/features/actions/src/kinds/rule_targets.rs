@@ -19,8 +19,8 @@ pub struct RuleTargets {
     pub active: BTreeSet<Subject>,
     /// The new targets whose services have not been heard.
     pub unheard: BTreeSet<Subject>,
-    /// The targets that stay in service although they are zombies, or match the rule and may serve.
-    /// Only for HAProxy, which remembers that it has drained them.
+    /// The targets that have to serve, whatever their verdict. Only for HAProxy's agent check,
+    /// because HAProxy remembers that it has drained them.
     pub tolerated: BTreeSet<Subject>,
     /// The groups whose zombies and dead hosts exceed `at_most`.
     pub overrun: BTreeSet<Arc<str>>,

@@ -128,6 +128,58 @@ fn drained_zombie_returns_only_when_its_service_is_heard() {
 }
 
 #[test]
+fn recovered_host_does_not_wait_for_a_service_that_had_no_part_in_its_failure() {
+    for rule in [balancer(), haproxy(), command(&["undo"])] {
+        for (failure, other) in [(Zombie, Pending), (Zombie, Unknown), (Dead, Pending)] {
+            for is_declared_later in [false, true] {
+                if is_declared_later && failure == Dead {
+                    continue;
+                }
+                let mut pool = Pool::new(rule.clone());
+                pool.set_side_service(0, if is_declared_later { Up } else { other });
+                pool.set(0, [failure, Dead]);
+                assert_eq!(pool.active(1), ["0"]);
+                pool.set_side_service(0, other);
+                pool.set(0, [Up, Pending]);
+                assert_eq!(pool.active(1), ["0"], "its dead service is unheard");
+                pool.set(0, [Up, Up]);
+                assert_eq!(pool.active(1), NOTHING, "{failure:?}, {other:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn host_without_a_verdict_is_not_drained_when_a_place_becomes_free() {
+    let mut pool = Pool::new(balancer());
+    (0..2).for_each(|host| pool.set(host, [Zombie, Dead]));
+    assert_eq!(pool.active(1), ["0"]);
+    pool.set(1, [Unknown, Unknown]);
+    pool.set(0, [Up, Up]);
+    assert_eq!(pool.active(60), NOTHING);
+}
+
+#[test]
+fn drained_host_keeps_its_place_against_an_equal_one_that_failed_earlier() {
+    let mut pool = Pool::new(balancer());
+    for (host, state, drained) in [(0, Dead, "0"), (1, Zombie, "1"), (1, Dead, "1")] {
+        pool.set(host, [state, Dead]);
+        assert_eq!(pool.active(1), [drained]);
+    }
+}
+
+#[test]
+fn restored_zombie_keeps_its_place_against_a_new_zombie() {
+    let mut pool = Pool::new(balancer());
+    pool.set(1, [Zombie, Dead]);
+    assert_eq!(pool.active(1), ["1"]);
+    pool.restart();
+    (2..SIZE).for_each(|host| pool.set(host, [Up, Up]));
+    pool.set(0, [Zombie, Dead]);
+    assert_eq!(pool.active(60), ["1"]);
+}
+
+#[test]
 fn new_leader_keeps_the_rank_of_a_zombie_without_a_verdict() {
     let mut rule = haproxy();
     rule.states.push(ReportedState::Maintenance);

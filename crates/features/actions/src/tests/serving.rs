@@ -184,7 +184,7 @@ fn deploy_by_windows_drains_each_host() {
 fn window_for_a_whole_group_empties_no_balancer() {
     let mut pool = Pool::new(balancer_with_windows());
     (0..SIZE).for_each(|host| pool.set_window(host, true));
-    assert_eq!(pool.active(1).len(), 1);
+    assert_eq!(pool.active(1), NOTHING);
     for host in 0..SIZE {
         pool.set(host, [Zombie, Dead]);
         assert!(pool.active(1).len() < SIZE as usize);
@@ -206,7 +206,8 @@ fn windows_during_a_shared_failure_never_drain_all_servers_of_haproxy() {
     let note = "action act is held back for 6 hosts of web: no host there is up, so zombies stay in service (0, 1, 2 and 3 more)";
     assert_eq!(pool.actor.runner.limit_notes(), [note]);
     (0..SIZE).for_each(|host| pool.set(host, [Dead, Dead]));
-    assert!((0..SIZE).all(|host| pool.answer(host).is_empty()));
+    pool.starts(1);
+    assert!((0..SIZE).all(|host| pool.answer(host) == "up 100%"));
 }
 
 #[test]

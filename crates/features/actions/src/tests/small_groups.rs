@@ -126,8 +126,16 @@ fn broken_promise(group: &[Host], at_most: u8, drained: &[bool]) -> Option<&'sta
                 "a host that is up stays in service",
             ),
             (
-                !exists(&may_be_up) && any(true, &|host| host == (Is(Zombie), false)),
-                "no zombie is drained while no host is up",
+                !exists(&may_be_up) && any(true, &|host| !is_exempt(host) && host.0 != Is(Dead)),
+                "only dead hosts are drained while no host is up",
+            ),
+            (
+                !exists(&|host| !matches!(host.0, Is(Dead) | CutOff)) && any(true, &|host| !host.1),
+                "no host is drained if all are dead",
+            ),
+            (
+                !exists(&|host| !host.1) && any(true, &may_be_up),
+                "no working host is drained while all are in a window",
             ),
             (
                 any(true, &is_up) && any(false, &has_failed),

@@ -18,9 +18,10 @@ use crate::{
     board::effects::RuleLimit,
     decision::{
         announcements::RuleVerdicts,
-        drain::{Health, Placement, Pool},
+        awaited::AwaitedServices,
+        drain::{Health, Pool, Traffic},
         limits::{ActiveSubjects, RuleDecision},
-        standing::Standing,
+        standing::{Evidence, Standing},
     },
     kinds::rule_targets::RuleTargets,
 };
@@ -32,6 +33,7 @@ struct Member {
     /// `None` while it may be in an unread list.
     index: Option<SubjectIndex>,
     standing: Standing,
+    awaited: AwaitedServices,
 }
 
 #[derive(Clone, Default)]
@@ -82,6 +84,7 @@ impl BalancerWatch {
         {
             let state = match standing.host.health {
                 Health::Zombie => State::Zombie,
+                Health::Critical => State::Critical,
                 Health::Dead => State::Dead,
                 _ => continue,
             };
@@ -139,21 +142,22 @@ impl BalancerWatch {
         let fleet = &view.verdicts.overview.fleet;
         let known = self.members.drain(..);
         let mut standings: BTreeMap<_, _> = known
-            .map(|member| (member.subject, member.standing))
+            .map(|member| (member.subject, (member.standing, member.awaited)))
             .collect();
         for subject in self.active.all() {
-            let standing = standings.entry(subject.clone()).or_default();
+            let (standing, awaited) = standings.entry(subject.clone()).or_default();
             if standing.host.claim.is_none() && standing.host.health.may_serve() {
                 *standing = Standing::of_drained_host(orders.newest(subject).map(|order| order.to));
+                *awaited = AwaitedServices::All;
             }
         }
         for subject in new_hosts(view, &self.targets, suspects) {
             standings
                 .entry(subject)
-                .or_insert_with(Standing::of_new_host);
+                .or_insert((Standing::of_new_host(), AwaitedServices::All));
         }
         let mut gone = Vec::new();
-        for (subject, mut standing) in standings {
+        for (subject, (mut standing, awaited)) in standings {
             standing.host.is_out = self.active.all().contains(&subject);
             let index = SubjectIndex::find(&subject, fleet);
             let may_be_unread =
@@ -163,6 +167,7 @@ impl BalancerWatch {
                     subject,
                     index,
                     standing,
+                    awaited,
                 });
             } else if standing.host.is_out {
                 gone.push(subject);
@@ -186,12 +191,20 @@ impl BalancerWatch {
         }
         let mut has_changed = std::mem::replace(&mut self.flapping, by_group) != self.flapping;
 
-        let look = |index: SubjectIndex, mut last: Standing| {
+        let look = |index: SubjectIndex, mut last: Standing, awaited: &mut AwaitedServices| {
             let reading = view.read(index)?;
             if last.is_new && !view.verdicts.awaits_services(reading.host) {
                 last.hear();
             }
-            let seen = sighting(view, &reading, flapping.contains(&index), wait);
+            if last.host.health.may_serve() {
+                *awaited = AwaitedServices::NONE;
+            }
+            let seen = sighting(view, &reading, awaited, flapping.contains(&index), wait);
+            if let Evidence::Verdict(health) = seen.evidence
+                && !health.may_serve()
+            {
+                awaited.note_failure(view.verdicts, reading.host, health == Health::Zombie);
+            }
             Some(last.after(seen, wait, now))
         };
         let mut known = self.members.iter().map(|member| member.index).peekable();
@@ -200,17 +213,22 @@ impl BalancerWatch {
             if known.peek() == Some(&Some(index)) {
                 return None;
             }
-            let standing = look(index, Standing::default()).filter(|new| !new.is_plain())?;
+            let mut awaited = AwaitedServices::NONE;
+            let standing = look(index, Standing::default(), &mut awaited);
+            let standing = standing.filter(|new| !new.is_plain())?;
             let (subject, index) = (index.subject(fleet)?, Some(index));
             Some(Member {
                 subject,
                 index,
                 standing,
+                awaited,
             })
         });
         let added: Vec<_> = added.collect();
         self.members.retain_mut(|member| {
-            if let Some(next) = member.index.and_then(|index| look(index, member.standing)) {
+            if let Some(index) = member.index
+                && let Some(next) = look(index, member.standing, &mut member.awaited)
+            {
                 has_changed |= std::mem::replace(&mut member.standing, next) != next;
             }
             !member.standing.is_plain()
@@ -267,7 +285,7 @@ impl BalancerWatch {
                 let Member {
                     subject, standing, ..
                 } = member;
-                match (placement == Placement::Out, standing.host.is_out) {
+                match (placement.traffic == Traffic::Off, standing.host.is_out) {
                     (true, false) if active.may_start(rule.limits) => {
                         active.start(subject.clone(), now, now);
                         decision.started.push(subject.clone());
@@ -280,20 +298,17 @@ impl BalancerWatch {
                     }
                     _ => {}
                 }
-                if placement == Placement::HeldBack {
-                    let limit = if !plan.may_serve && standing.host.health == Health::Zombie {
-                        RuleLimit::NoneUp
-                    } else {
-                        RuleLimit::AtMost
-                    };
+                if let Some(limit) = placement.held_back {
                     decision.hold_back(subject, limit);
+                    decision.spares_silent_hosts |=
+                        limit == RuleLimit::NoneUp && standing.host.health != Health::Zombie;
                 }
                 // Without a host that is up, a new one is as good as any.
                 standing.is_new &= plan.may_serve;
                 if standing.is_new {
                     targets.unheard.insert(subject.clone());
                 } else if matches!(rule.action, Action::AgentCheck(_))
-                    && is_tolerated(*standing, placement)
+                    && placement.traffic == Traffic::On
                 {
                     targets.tolerated.insert(subject.clone());
                 }
@@ -307,17 +322,5 @@ impl BalancerWatch {
         }
         targets.active.clone_from(active.all());
         targets
-    }
-}
-
-/// See [`RuleTargets::tolerated`]. A zombie is left as it is until its verdict is fresh.
-fn is_tolerated(standing: Standing, placement: Placement) -> bool {
-    let (host, reason) = (standing.host, standing.reason.map(|(reason, _)| reason));
-    match placement {
-        Placement::Out => false,
-        Placement::HeldBack => host.health != Health::Dead || reason != Some(State::Dead.into()),
-        Placement::InService => {
-            host.health == Health::Zombie && (host.may_leave || reason.is_none())
-        }
     }
 }

@@ -1,6 +1,6 @@
 //! Finds the candidates for a command or a webhook, and has its [`Selection`] decide.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
 use heartprobe_live::{events::Subject, parent_windows::ParentWindows};
 use heartprobe_time::nanos;
@@ -14,6 +14,7 @@ use crate::{
     Action, Orders, ReportedState,
     decision::{
         announcements::RuleVerdicts,
+        awaited::AwaitedServices,
         limits::RuleDecision,
         selection::{Candidate, Candidates, Selection},
     },
@@ -33,6 +34,8 @@ pub struct CommandWatch {
     /// Those of the last decision; `None` if the rule or the fleet has changed since.
     inputs: Option<Inputs>,
     absences: Absences,
+    /// For the subjects that match or are active, if the rule acts on zombie hosts.
+    awaited: HashMap<Subject, AwaitedServices>,
 }
 
 impl CommandWatch {
@@ -61,8 +64,9 @@ impl CommandWatch {
         let matches = matches.map(|reading| (reading, parents.cover(overview, reading.host)));
         let matches: Vec<_> = matches.collect();
         let is_current = |last: &Inputs| {
-            let is_same =
-                |(subject, last): &(_, _)| lingering(view, subject).as_ref() == Some(last);
+            let is_same = |(subject, last): &(_, _)| {
+                lingering(view, subject, self.awaited.get(subject)).as_ref() == Some(last)
+            };
             last.wait == wait && last.matches == matches && last.lingering.iter().all(is_same)
         };
         let is_settled = self.selection.is_settled(now) && self.absences.is_empty();
@@ -71,14 +75,26 @@ impl CommandWatch {
         }
 
         let mut unmatched: HashSet<_> = self.selection.active().iter().collect();
+        self.awaited
+            .retain(|subject, _| unmatched.contains(subject));
+        let acts_on_zombies = rule.lists(State::Zombie) && !rule.is_about_services();
         let candidates = matches.iter().filter_map(|(reading, is_covered)| {
             let subject = reading.index.subject(&overview.fleet)?;
+            if acts_on_zombies {
+                let is_zombie = reading.verdict.state() == State::Zombie;
+                let awaited = self.awaited.entry(subject.clone()).or_default();
+                awaited.note_failure(view.verdicts, reading.host, is_zombie);
+            }
             (unmatched.remove(&subject) || reading.has_evidence)
                 .then(|| (subject, matching(view, reading, *is_covered)))
         });
         let mut candidates: Candidates = candidates.collect();
-        let lingering = (unmatched.into_iter())
-            .filter_map(|subject| Some((subject.clone(), lingering(view, subject)?)));
+        let lingering = (unmatched.into_iter()).filter_map(|subject| {
+            Some((
+                subject.clone(),
+                lingering(view, subject, self.awaited.get(subject))?,
+            ))
+        });
         let lingering: Candidates = lingering.collect();
         candidates.extend_from_slice(&lingering);
         self.inputs = Some(Inputs {
@@ -127,7 +143,11 @@ fn matching(view: &RuleView<'_>, reading: &RuleReading, is_covered_by_parent: bo
 
 /// An active subject that no longer matches stays a candidate while it is not up, flaps, or may be
 /// in an unread list.
-fn lingering(view: &RuleView<'_>, subject: &Subject) -> Option<Candidate> {
+fn lingering(
+    view: &RuleView<'_>,
+    subject: &Subject,
+    awaited: Option<&AwaitedServices>,
+) -> Option<Candidate> {
     let RuleVerdicts {
         rule,
         overview,
@@ -142,7 +162,11 @@ fn lingering(view: &RuleView<'_>, subject: &Subject) -> Option<Candidate> {
     if !view.covers(index) || !fleet.judges(reading.host) {
         return None;
     }
-    let may_be_zombie = !rule.is_about_services() && view.verdicts.awaits_services(reading.host);
+    let awaited = awaited.unwrap_or(&AwaitedServices::All);
+    let may_be_zombie = !rule.is_about_services()
+        && rule.lists(State::Zombie)
+        && (view.verdicts.has_dead_service(reading.host)
+            || awaited.any_unheard(view.verdicts, reading.host));
     let is_up = reading.verdict.state().is_up() && !may_be_zombie;
     let flaps = || {
         rule.outlasts_flapping()

@@ -11,6 +11,7 @@ use crate::{
     ReportedState,
     decision::{
         announcements::RuleVerdicts,
+        awaited::AwaitedServices,
         drain::Health,
         standing::{Evidence, Sighting},
     },
@@ -21,6 +22,7 @@ use crate::{
 pub fn sighting(
     view: &RuleView<'_>,
     reading: &RuleReading,
+    awaited: &AwaitedServices,
     is_flapping: bool,
     wait: u64,
 ) -> Sighting {
@@ -32,7 +34,7 @@ pub fn sighting(
         _ => since,
     };
     Sighting {
-        evidence: evidence(view.verdicts, reading),
+        evidence: evidence(view.verdicts, reading, awaited),
         reason: reading.reason.map(|reason| (reason, since(reason))),
         is_fresh: reading.has_evidence,
         in_window: reading.in_window,
@@ -40,7 +42,11 @@ pub fn sighting(
     }
 }
 
-fn evidence(verdicts: RuleVerdicts<'_>, reading: &RuleReading) -> Evidence {
+fn evidence(
+    verdicts: RuleVerdicts<'_>,
+    reading: &RuleReading,
+    awaited: &AwaitedServices,
+) -> Evidence {
     let (RuleVerdicts { rule, overview, .. }, host) = (verdicts, reading.host);
     let is_host = matches!(reading.index, SubjectIndex::Target(_));
     let is_cut_off = || {
@@ -52,7 +58,7 @@ fn evidence(verdicts: RuleVerdicts<'_>, reading: &RuleReading) -> Evidence {
         State::Zombie => Health::Zombie,
         State::Dead if !is_host && verdicts.is_alive(host) => Health::Zombie,
         State::Dead => Health::Dead,
-        State::Critical if rule.lists(State::Critical) => Health::Dead,
+        State::Critical if rule.lists(State::Critical) => Health::Critical,
         State::Unknown if is_cut_off() => Health::CutOff,
         // A target that is no longer judged would never be seen to recover.
         _ if !overview.fleet.judges(host) => Health::Up,
@@ -64,7 +70,7 @@ fn evidence(verdicts: RuleVerdicts<'_>, reading: &RuleReading) -> Evidence {
         {
             return Evidence::Inconclusive;
         }
-        _ if is_host && verdicts.has_unheard_service(host) => return Evidence::Unheard,
+        _ if is_host && awaited.any_unheard(verdicts, host) => return Evidence::Pending,
         State::Up | State::Overloaded => Health::Up,
     })
 }

@@ -25,7 +25,7 @@ use crate::{
 /// A load balancer needs a set of hosts, and a command needs a history.
 enum Decider {
     Balancer(BalancerWatch),
-    Command(CommandWatch),
+    Command(Box<CommandWatch>),
 }
 
 /// What a rule has concluded from verdicts.
@@ -52,7 +52,7 @@ impl VerdictWatch {
             decider: if rule.action.policy().steers {
                 Decider::Balancer(BalancerWatch::default())
             } else {
-                Decider::Command(CommandWatch::default())
+                Decider::Command(Box::default())
             },
             fleet: Arc::default(),
             coverage: None,
@@ -277,7 +277,8 @@ fn warn_of_limit(
             );
         } else if is_none_up {
             tracing::error!(rule = %name, %group,
-                "action {name}: no host of group {group} is up, so its zombies stay in service"
+                "action {name}: no host of group {group} is up, so its {} stay in service",
+                decision.spared()
             );
         } else {
             tracing::error!(rule = %name, %group,
@@ -314,7 +315,10 @@ fn limit_notes(rule: &ActionRule, decision: &RuleDecision) -> Vec<String> {
     };
     let mut notes = Vec::new();
     let at_most = format!("its limit at_most of {}% is reached", limits.at_most);
-    let none_up = format!("no {noun} there is up, so zombies stay in service");
+    let none_up = format!(
+        "no {noun} there is up, so {} stay in service",
+        decision.spared()
+    );
     for (is_none_up, reason) in [(false, at_most), (true, none_up)] {
         let groups = decision.over_at_most.iter();
         let groups = groups.filter(|(group, _)| decision.none_up.contains(*group) == is_none_up);

@@ -104,7 +104,10 @@ impl<'a> RuleView<'a> {
     /// Returns the covered subjects that may match or may not be up, in ascending order.
     pub fn suspects(&self) -> Vec<SubjectIndex> {
         let RuleVerdicts { rule, overview, .. } = self.verdicts;
-        let acts_on_windows = rule.states.contains(&ReportedState::Maintenance);
+        // A window for a whole group also keeps its overloaded and lossy hosts in service.
+        let acts_on_windows = rule.states.contains(&ReportedState::Maintenance)
+            || rule.action.policy().steers
+                && (rule.lists(State::Overloaded) || rule.states.contains(&ReportedState::Lossy));
         let in_windows = overview.maintenance.keys().copied();
         let in_windows = in_windows.take_while(|_| acts_on_windows);
         if rule.is_about_services() {
