@@ -1,5 +1,5 @@
 //! The part `requests`: how many requests fail behind a load balancer, with the guide's set-up and
-//! without heartprobe. Each event has its own shop, and those of a table play at the same time.
+//! without heartprobe. Each event has its own shop, and several shops play at the same time.
 
 use std::{
     thread,
@@ -19,15 +19,16 @@ const BALANCERS: [(Balancer, &str); 5] = [
     (Balancer::NginxAlone, "nginx alone"),
 ];
 
-/// Hosts of a limited capacity cannot be shared, so each of these gets its own shop.
-const LOADED_BALANCERS: usize = 2;
-
-/// The loads, as percentages of the capacity, each with HAProxy's `maxconn`. A host works off five
-/// requests in half of the check's timeout.
-const LOADS: [(u32, Option<u32>); 3] = [(60, None), (85, None), (85, Some(5))];
+/// Hosts of a limited capacity cannot be shared, so each of these gets its own shop. The pairs play
+/// one after the other, which halves the load on the machine.
+const LOADED_PAIRS: [[(Balancer, &str); 2]; 2] =
+    [[BALANCERS[0], BALANCERS[1]], [BALANCERS[3], BALANCERS[4]]];
 
 /// Long enough for a dead host to page.
 const LENGTH: Duration = Duration::from_secs(170);
+
+/// Long enough for a restart to end a deadlock.
+const LOADED_LENGTH: Duration = Duration::from_secs(90);
 
 /// When each host tries its cron job, counted from the event's last step.
 const JOB_TIME: Duration = Duration::from_secs(20);
@@ -45,7 +46,7 @@ pub fn run(_: &Plan) {
             ..files
         },
     );
-    eprintln!("measuring failed requests: about eight minutes");
+    eprintln!("measuring failed requests: about nine minutes");
     without_limit();
     under_load();
 }
@@ -64,27 +65,24 @@ fn without_limit() {
 }
 
 fn under_load() {
-    let (balancers, names): (Vec<_>, Vec<_>) =
-        BALANCERS[..LOADED_BALANCERS].iter().copied().unzip();
-    let conditions = ["event", "load", "maxconn"];
-    let mut table = table::new(&[&conditions[..], &names, &["requests each"]].concat());
-    let rows = ShopEvent::UNDER_LOAD.iter().flat_map(|&(event, name)| {
-        LOADS.map(|(load, max_connections)| (event, name, load, max_connections))
+    let names = LOADED_PAIRS.as_flattened().iter().map(|(_, name)| *name);
+    let head: Vec<_> = ["event", "load"].into_iter().chain(names).collect();
+    let mut table = table::new(&[&head[..], &["requests each"]].concat());
+    let [haproxy, nginx] = LOADED_PAIRS.map(|pair| {
+        let balancers = pair.map(|(balancer, _)| balancer);
+        play_all(ShopEvent::UNDER_LOAD.iter().flat_map(|&(event, _, load)| {
+            let plan = ShopPlan {
+                load: Some(load),
+                ..event.plan()
+            };
+            balancers.chunks(1).map(move |one| (event, plan, one))
+        }))
     });
-    let shops = rows.clone().flat_map(|(event, _, load, max_connections)| {
-        let plan = ShopPlan {
-            load: Some(load),
-            max_connections,
-            ..event.plan()
-        };
-        balancers
-            .chunks(1)
-            .map(move |balancer| (event, plan, balancer))
-    });
-    for ((_, name, load, limit), shops) in rows.zip(play_all(shops).chunks(LOADED_BALANCERS)) {
-        let figures = shops.iter().map(|figures| figures[0]).chain([shops[0][1]]);
-        let limit = limit.map(|limit| limit.to_string()).unwrap_or_default();
-        let row = [name.to_owned(), format!("{load} %"), limit].into_iter();
+    let rows = haproxy.chunks(2).zip(nginx.chunks(2));
+    for ((_, name, load), (haproxy, nginx)) in ShopEvent::UNDER_LOAD.into_iter().zip(rows) {
+        let failed = haproxy.iter().chain(nginx).map(|figures| figures[0]);
+        let figures = failed.chain([haproxy[0][1]]);
+        let row = [name.to_owned(), format!("{load} %")].into_iter();
         table.add_row(row.chain(figures.map(|figure| figure.to_string())));
     }
     println!("Failed requests, with hosts that serve ten requests a second:\n\n{table}\n");
@@ -114,7 +112,8 @@ fn play(event: ShopEvent, plan: &ShopPlan, balancers: &[Balancer]) -> Vec<usize>
     event.play(&mut shop);
     thread::sleep(JOB_TIME);
     let held_jobs = shop.hosts.iter().filter(|host| !host.runs_job()).count();
-    thread::sleep(LENGTH.saturating_sub(start.elapsed()));
+    let length = plan.load.map_or(LENGTH, |_| LOADED_LENGTH);
+    thread::sleep(length.saturating_sub(start.elapsed()));
     let counts = shop.count_requests();
     let outcomes = [
         counts[0].sent as usize,

@@ -18,17 +18,20 @@ use std::{
     time::Duration,
 };
 
+use rustix::process::Signal;
+
 pub use self::{
     application::Mode, balancers::Balancer, events::ShopEvent, files::HOSTS, host::WebHost,
     load::RequestCount, plan::ShopPlan,
 };
 use self::{
     files::Files,
-    host::{LOG_PORT, SWITCH, plug_in},
+    host::{LOG_PORT, MONITOR, SWITCH, plug_in},
     load::Load,
     plan::RACK_SWITCH,
 };
 use crate::{
+    agent::RUN,
     http,
     net::Namespace,
     process::{Process, eventually},
@@ -68,7 +71,7 @@ impl Shop {
             "link add {SWITCH} up address 02:00:00:00:00:01 type bridge"
         ));
         lan.ip(&format!("addr add 192.0.2.1/24 dev {SWITCH}"));
-        let monitor_machine = plug_in(&lan, "mon-1", "192.0.2.5");
+        let monitor_machine = plug_in(&lan, "mon-1", MONITOR);
         let log_server =
             (plan.ships_logs).then(|| http::serve(&lan, ([192, 0, 2, 1], LOG_PORT).into(), drop));
         let hosts = plan.hosts().iter();
@@ -80,25 +83,18 @@ impl Shop {
             .then(|| plug_in(&lan, "switch-b", RACK_SWITCH));
         let nginx = guide::block("actions", "template: nginx").replace("actions:\n", "");
         files.write("heartprobe.yml", &(plan.config() + &nginx + PAGER));
-        let mut run = files.command("heartprobe");
-        run.args([
-            "run",
-            "--config.file",
-            "heartprobe.yml",
-            "--storage.path",
-            "storage",
-        ]);
         let mut shop = Self {
             loads: Vec::new(),
             workers: Vec::new(),
             ever_drained: Arc::default(),
-            monitor: Some(Process::start(&monitor_machine, &mut run)),
+            monitor: None,
             monitor_machine,
             log_server,
             rack_switch,
             hosts,
             files,
         };
+        shop.restart_monitor();
         shop.until("the rules run", |shop| {
             shop.files.path("upstreams.conf").exists()
         });
@@ -116,6 +112,27 @@ impl Shop {
             .map(|balancer| Load::start(&lan, balancer.front(), plan.requests_per_second()))
             .collect();
         shop
+    }
+
+    /// Starts the monitor, after it has stopped a running one as systemd does.
+    fn restart_monitor(&mut self) {
+        if let Some(mut monitor) = self.monitor.take() {
+            monitor.signal(Signal::TERM);
+            monitor.exit(RUN);
+        }
+        let mut run = self.files.command("heartprobe");
+        run.args("run --config.file heartprobe.yml --storage.path storage".split(' '));
+        self.monitor = Some(Process::start(&self.monitor_machine, &mut run));
+    }
+
+    /// Reloads the monitor with a key that no host has, or with the right one again.
+    pub fn use_wrong_key(&self, is_wrong: bool) {
+        let mut keys = ["current: key", "current: wrong-key"];
+        keys.rotate_left(usize::from(!is_wrong));
+        let config = self.files.read("heartprobe.yml").replace(keys[0], keys[1]);
+        self.files.write("wrong-key", &"8".repeat(32));
+        self.files.write("heartprobe.yml", &config);
+        self.monitor.as_ref().expect("it runs").signal(Signal::HUP);
     }
 
     fn watch_haproxy(&mut self) {
@@ -166,6 +183,18 @@ impl Shop {
     pub fn drained(&self) -> Vec<String> {
         let drained = balancers::drained(&self.files.path("Haproxy.sock"));
         Vec::from_iter(drained.expect("HAProxy answers"))
+    }
+
+    /// Returns the hosts that are [drained](Self::drained), or fail HAProxy's own check.
+    pub fn out_of_service(&self) -> Vec<String> {
+        let out = balancers::out_of_service(&self.files.path("Haproxy.sock"));
+        Vec::from_iter(out.expect("HAProxy answers"))
+    }
+
+    /// Returns whether the file for nginx has all hosts in service.
+    pub fn nginx_has_all_hosts(&self) -> bool {
+        let upstreams = self.files.read("upstreams.conf");
+        upstreams.matches(":8080;").count() == self.hosts.len()
     }
 
     /// Returns the hosts that were [drained](Self::drained) at any time.

@@ -28,6 +28,13 @@ fn until_drained(shop: &Shop, hosts: &[&str]) {
 }
 
 #[track_caller]
+fn until_out_of_service(shop: &Shop, hosts: &[&str]) {
+    shop.until(&format!("{hosts:?} are out of service"), |shop| {
+        shop.out_of_service() == hosts
+    });
+}
+
+#[track_caller]
 fn assert_no_restart_or_page(shop: &Shop) {
     assert_eq!(shop.restarted(), NONE, "{}", shop.log());
     assert_eq!(shop.pages(), NONE, "{}", shop.log());
@@ -49,10 +56,10 @@ fn deadlock_is_drained_and_restarted_without_a_page_and_runs_no_job() {
 }
 
 #[test]
-fn hosts_without_power_are_drained_and_page() {
+fn hosts_without_power_leave_and_page() {
     require_root!("haproxy", "curl");
     let shop = play(ShopEvent::TwoPowerLosses);
-    until_drained(&shop, &["web-2", "web-3"]);
+    until_out_of_service(&shop, &["web-2", "web-3"]);
     shop.until("a page", |shop| shop.pages().concat().contains("web-2"));
     assert!(
         !shop.log().contains("action restart: start"),
@@ -74,13 +81,15 @@ fn upgrade_of_agents_drains_no_host_but_a_reboot_does() {
     assert_eq!(shop.ever_drained(), NONE, "{}", shop.log());
 
     ShopEvent::Shutdown.play(&mut shop);
-    until_drained(&shop, &["web-2"]);
+    until_out_of_service(&shop, &["web-2"]);
+    shop.until("nginx loses the host", |shop| !shop.nginx_has_all_hosts());
     shop.hosts[1].boot(Duration::from_secs(15));
-    until_drained(&shop, &[]);
+    shop.until("nginx has the host", Shop::nginx_has_all_hosts);
     assert!(
         shop.hosts[1].runs_job(),
         "it is back before its application"
     );
+    until_out_of_service(&shop, &[]);
     assert_no_restart_or_page(&shop);
 }
 
@@ -90,11 +99,71 @@ fn deploy_drains_each_host_and_loses_no_request() {
     let mut shop = Shop::start(&ShopPlan::default(), &[Balancer::Haproxy, Balancer::Nginx]);
     ShopEvent::Deploy.play(&mut shop);
     until_drained(&shop, &[]);
+    for host in HOSTS {
+        let command = format!("heartprobe events --maintenance --target {host}");
+        shop.until("the window's end", |shop| {
+            shop.run_on_monitor(&command).contains("has ended")
+        });
+        let events = shop.run_on_monitor(&command);
+        let (during, after) = events.split_once("has ended").unwrap();
+        assert!(
+            during.contains("zombie -> up") && !after.contains("->"),
+            "{events}"
+        );
+    }
     assert_eq!(shop.ever_drained(), HOSTS);
     for count in shop.count_requests() {
         assert!(count.sent > 0 && count.failed == 0, "{count:?}");
     }
     assert_no_restart_or_page(&shop);
+}
+
+#[test]
+fn faults_of_heartprobe_leave_all_hosts_in_service() {
+    require_root!("haproxy", "curl");
+    let mut shop = Shop::start(&ShopPlan::default(), &[Balancer::Haproxy]);
+    let until_all_serve = |shop: &Shop| {
+        shop.until("the rule gives up", |shop| {
+            let status = shop.status();
+            status.contains("action nginx is held back for 6 hosts of web: no host there is up")
+        });
+        shop.until("nginx has all hosts", Shop::nginx_has_all_hosts);
+        until_out_of_service(shop, &[]);
+    };
+    let until_all_are_up = |shop: &Shop| {
+        shop.until("all services are up", |shop| {
+            let status = shop.status();
+            status.contains("12 up") && !status.contains("held back")
+        });
+    };
+    shop.hosts.iter_mut().for_each(WebHost::stop_agent);
+    until_all_serve(&shop);
+    shop.hosts.iter_mut().for_each(|host| host.start_agent(""));
+    until_all_are_up(&shop);
+
+    shop.use_wrong_key(true);
+    until_all_serve(&shop);
+    shop.use_wrong_key(false);
+    until_all_are_up(&shop);
+
+    shop.hosts.iter().for_each(|host| host.block_monitor(true));
+    until_all_serve(&shop);
+    // HAProxy still notices a failure.
+    shop.set(1, Mode::Failing(500));
+    until_out_of_service(&shop, &["web-2"]);
+}
+
+#[test]
+fn window_for_the_whole_group_drains_only_a_host_that_fails() {
+    require_root!("haproxy", "curl");
+    let shop = play(ShopEvent::GroupWindow);
+    shop.set(3, Mode::Unhealthy);
+    until_drained(&shop, &["web-4"]);
+    shop.set(3, Mode::Serving);
+    until_drained(&shop, &[]);
+    shop.until("nginx has all hosts", Shop::nginx_has_all_hosts);
+    assert_eq!(shop.ever_drained(), ["web-4"]);
+    assert!(!shop.status().contains("held back"), "{}", shop.status());
 }
 
 #[test]

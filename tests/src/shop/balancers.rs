@@ -29,9 +29,9 @@ use crate::{
 pub enum Balancer {
     /// As in the guide.
     Haproxy,
-    /// With the guide's retries and interval, checking `/health` itself.
+    /// With the guide's retries and check, but without the monitor and the backups.
     HaproxyAlone,
-    /// The same with `fall 1`, and with each host once more as a backup without a check.
+    /// The same with `fall 1`, and with the backups.
     HaproxyTuned,
     /// As in the guide.
     Nginx,
@@ -71,32 +71,16 @@ impl Balancer {
 
     fn haproxy(self, plan: &ShopPlan) -> String {
         let mut backend = plan.without_other_hosts(&guide::block("services", "backend web"));
-        if let Some(limit) = plan.max_connections {
-            backend = backend
-                .replace("roundrobin", "leastconn")
-                .replace("weight 100", &format!("weight 100 maxconn {limit}"));
-        }
-        if self != Self::Haproxy {
-            let lines = backend.lines().filter(|line| {
-                ["agent-check", "expect", "backup"]
-                    .iter()
-                    .all(|word| !line.contains(word))
-            });
-            backend = lines
-                .collect::<Vec<_>>()
-                .join("\n")
-                .replace("OPTIONS /", "GET /health")
-                + "\n";
-        }
+        let left_out: &[&str] = match self {
+            Self::HaproxyAlone => &["agent-addr", "backup"],
+            Self::HaproxyTuned => &["agent-addr"],
+            _ => &[],
+        };
+        let lines = backend.split_inclusive('\n');
+        let lines = lines.filter(|line| !left_out.iter().any(|word| line.contains(word)));
+        backend = lines.collect();
         if self == Self::HaproxyTuned {
-            backend =
-                backend.replace("check inter", "check fall 1 inter") + "  option allbackups\n";
-            backend.extend(plan.hosts().iter().map(|host| {
-                format!(
-                    "  server {host}-spare {}:{WEB_PORT} backup no-check\n",
-                    address(host)
-                )
-            }));
+            backend = backend.replace("check inter", "check fall 1 inter");
         }
         format!(
             "global
@@ -135,6 +119,15 @@ frontend front
 
 /// Asks HAProxy which servers the monitor's answers keep out of service.
 pub fn drained(socket: &Path) -> io::Result<BTreeSet<String>> {
+    with_zero_in(socket, &["uweight", "agent_health"])
+}
+
+/// Asks HAProxy which servers are drained, or fail its own check.
+pub fn out_of_service(socket: &Path) -> io::Result<BTreeSet<String>> {
+    with_zero_in(socket, &["uweight", "agent_health", "check_health"])
+}
+
+fn with_zero_in(socket: &Path, columns: &[&str]) -> io::Result<BTreeSet<String>> {
     let mut stream = UnixStream::connect(socket)?;
     stream.write_all(b"show stat -1 4 -1\n")?;
     let table = io::read_to_string(stream)?;
@@ -143,12 +136,9 @@ pub fn drained(socket: &Path) -> io::Result<BTreeSet<String>> {
         .lines()
         .map(|row| row.split(',').collect::<Vec<_>>());
     let head = rows.next().unwrap_or_default();
-    let is_drained = |row: &Vec<&str>| {
+    let has_zero = |row: &Vec<&str>| {
         let mut cells = head.iter().zip(row);
-        cells.any(|(name, value)| ["uweight", "agent_health"].contains(name) && *value == "0")
+        cells.any(|(name, value)| columns.contains(name) && *value == "0")
     };
-    Ok(rows
-        .filter(is_drained)
-        .map(|row| row[1].to_owned())
-        .collect())
+    Ok(rows.filter(has_zero).map(|row| row[1].to_owned()).collect())
 }

@@ -9,6 +9,9 @@ use super::{
 };
 use crate::net::WIRE;
 
+/// How long heartprobe's own faults last.
+const FAULT_TIME: Duration = Duration::from_mins(1);
+
 /// A fault, or planned work. A single host is always `web-2`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "`ALL` and `UNDER_LOAD` describe them")]
@@ -29,17 +32,42 @@ pub enum ShopEvent {
     DeadlockWithoutLogServer,
     SharedBlips,
     Blips,
+    GroupWindow,
+    StoppedAgents,
+    WrongKey,
+    DeafMonitor,
+    FailureAfterMonitorRestart,
 }
 
 impl ShopEvent {
-    /// The events whose effect depends on the capacity of the hosts.
-    pub const UNDER_LOAD: [(Self, &str); 3] = [
+    /// The events whose effect depends on the capacity of the hosts, each with its load as a
+    /// percentage. In the last one, five hosts cannot carry the load.
+    pub const UNDER_LOAD: [(Self, &str, u32); 9] = [
+        (Self::GroupWindow, "a window for the whole group", 60),
+        (Self::StoppedAgents, "all agents stop for a minute", 60),
+        (
+            Self::WrongKey,
+            "the monitor has a wrong key for a minute",
+            60,
+        ),
+        (
+            Self::DeafMonitor,
+            "the monitor hears no host for a minute",
+            60,
+        ),
+        (
+            Self::FailureAfterMonitorRestart,
+            "the monitor restarts, and a host answers 500",
+            30,
+        ),
         (
             Self::SharedBlips,
             "a shared check fails three times for 2 s",
+            60,
         ),
-        (Self::Blips, "one host's check does"),
-        (Self::Deadlock, "an application deadlocks"),
+        (Self::Blips, "one host's check does", 60),
+        (Self::Deadlock, "an application deadlocks", 60),
+        (Self::Deadlock, "the same without spare capacity", 85),
     ];
 
     /// The other events, with their descriptions.
@@ -83,7 +111,6 @@ impl ShopEvent {
         ShopPlan {
             is_pair: self == Self::FailureBesideWindow,
             load: None,
-            max_connections: None,
             ships_logs: self == Self::DeadlockWithoutLogServer,
             has_rack: self == Self::DeadSwitchBesideFlapping,
         }
@@ -149,8 +176,33 @@ impl ShopEvent {
             }
             Self::SharedBlips => blips(shop, 0..6),
             Self::Blips => blips(shop, 1..2),
+            Self::GroupWindow => {
+                shop.run_on_monitor(
+                    "heartprobe maintenance add group=web --for 1h --reason patches",
+                );
+            }
+            Self::StoppedAgents => {
+                shop.hosts.iter_mut().for_each(WebHost::stop_agent);
+                sleep(FAULT_TIME);
+                shop.hosts.iter_mut().for_each(|host| host.start_agent(""));
+            }
+            Self::WrongKey => for_a_while(|is_on| shop.use_wrong_key(is_on)),
+            Self::DeafMonitor => for_a_while(|is_on| {
+                shop.hosts.iter().for_each(|host| host.block_monitor(is_on));
+            }),
+            Self::FailureAfterMonitorRestart => {
+                shop.restart_monitor();
+                sleep(Duration::from_secs(1));
+                shop.set(1, Mode::Failing(500));
+            }
         }
     }
+}
+
+fn for_a_while(set_fault: impl Fn(bool)) {
+    set_fault(true);
+    sleep(FAULT_TIME);
+    set_fault(false);
 }
 
 fn set_all(shop: &Shop, hosts: Range<usize>, mode: Mode) {

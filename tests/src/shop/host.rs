@@ -23,6 +23,9 @@ use crate::{
 /// The bridge that joins all machines.
 pub const SWITCH: &str = "switch";
 
+/// The monitor's address in the guide.
+pub const MONITOR: &str = "192.0.2.5";
+
 /// Returns a new machine at the switch. It has no route beyond that.
 pub fn plug_in(lan: &Namespace, name: &str, address: &str) -> Namespace {
     let machine = lan.attach(name);
@@ -100,6 +103,13 @@ impl WebHost {
     pub fn power_off(&mut self) {
         self.lan.ip(&format!("link set {} nomaster", self.name));
         self.agent = None;
+    }
+
+    /// Drops the packets to the monitor, or lets them pass again.
+    pub fn block_monitor(&self, is_blocked: bool) {
+        let change = if is_blocked { "add" } else { "del" };
+        self.namespace
+            .ip(&format!("route {change} blackhole {MONITOR}"));
     }
 
     /// Starts the agent at once, and the application after this time.

@@ -17,8 +17,6 @@ pub struct ShopPlan {
     pub is_pair: bool,
     /// The load as a percentage of the capacity. `None`: the capacity has no limit.
     pub load: Option<u32>,
-    /// HAProxy's `maxconn` for each server. The guide advises it for a busy site, with `leastconn`.
-    pub max_connections: Option<u32>,
     /// Whether each host also runs the service `logship`.
     pub ships_logs: bool,
     /// Whether the last three hosts have a parent.
