@@ -11,7 +11,7 @@ mod fencing;
 mod guard;
 mod hearing;
 mod job_scripts;
-mod jobs;
+pub mod jobs;
 mod key_rotation;
 mod mesh;
 mod old_systemd;

@@ -10,4 +10,5 @@ mod operations;
 mod privileges;
 mod reload;
 mod same_targets;
+mod slow_disk;
 mod unread_lists;

@@ -11,12 +11,12 @@ use flate2::{Compression, read::GzDecoder, write::GzEncoder};
 use heartprobe_os::files;
 use serde::{Serialize, de::DeserializeOwned};
 
-use crate::disk;
+use crate::{reading::Reading, unread};
 
 /// Why a saved file cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
-    /// The disk failed or hangs, or the checksum is wrong.
+    /// The disk failed, or the checksum is wrong.
     #[error(transparent)]
     Io(#[from] io::Error),
     /// Another version of heartprobe wrote the file.
@@ -54,26 +54,32 @@ pub struct SavedFile {
 }
 
 impl SavedFile {
-    /// Reads the file in `folder`. Returns `None` if it is missing or unusable, or if the disk hangs. An unusable file is logged
-    /// and set aside.
-    pub async fn read<T: Send + 'static>(
+    /// Reads the file in `folder`, for state that is of no use once the monitor has started.
+    /// Returns `None` if the file is missing or unusable, or if the disk hangs.
+    pub async fn read_in_time<T: Send + 'static>(
         &'static self,
         folder: &Path,
         parse: fn(Vec<u8>) -> Result<T, ReadError>,
     ) -> Option<T> {
+        let (path, folder) = (folder.join(self.name), folder.to_owned());
+        let reading = Reading::start(vec![path.clone()], move || self.read(&folder, parse));
+        reading.await.in_time().unwrap_or_else(|| {
+            self.warn(&path, &io::Error::from(io::ErrorKind::TimedOut).into());
+            None
+        })
+    }
+
+    /// Reads the file in `folder`. It blocks, so call it within a [`Reading`]. Returns `None` if
+    /// the file is missing or unusable. An unusable file is logged and set aside.
+    pub fn read<T>(&self, folder: &Path, parse: fn(Vec<u8>) -> Result<T, ReadError>) -> Option<T> {
         let path = folder.join(self.name);
-        let owned_path = path.clone();
-        let read = disk::with_timeout(move || {
-            let parsed = self
-                .load(&owned_path)
-                .and_then(|content| content.map(parse).transpose());
-            if parsed.is_err() {
-                let _ = files::set_aside(&owned_path);
-            }
-            Ok(parsed)
-        });
-        let read = read.await.map_err(ReadError::Io).flatten();
-        read.inspect_err(|error| self.warn(&path, error)).ok()?
+        let content = self.load(&path);
+        let parsed = content.and_then(|content| content.map(parse).transpose());
+        parsed.unwrap_or_else(|error| {
+            let _ = unread::set_aside(&path);
+            self.warn(&path, &error);
+            None
+        })
     }
 
     /// Returns the uncompressed content, or `None` if there is no file.
@@ -137,7 +143,17 @@ pub fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
     replace_with(path, &|file| file.write_all(content))
 }
 
+/// Removes a file, if it exists.
+pub fn remove(path: &Path) -> io::Result<()> {
+    unread::check(path)?;
+    match fs::remove_file(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        removed => removed,
+    }
+}
+
 fn replace_with(path: &Path, write: &dyn Fn(&mut File) -> io::Result<()>) -> io::Result<()> {
+    unread::check(path)?;
     if let Some(folder) = path.parent() {
         fs::create_dir_all(folder)?;
     }
@@ -184,9 +200,9 @@ mod tests {
     async fn slow_parsing_loses_nothing() {
         let storage = tempfile::tempdir().unwrap();
         FILE.replace_json(storage.path(), &7).unwrap();
-        let read = FILE.read(storage.path(), |json| {
+        let read = FILE.read_in_time(storage.path(), |json| {
             let began = std::time::Instant::now();
-            while began.elapsed() < disk::DISK_TIMEOUT * 3 / 2 {
+            while began.elapsed() < crate::disk::DISK_TIMEOUT * 3 / 2 {
                 std::thread::yield_now();
             }
             Ok(json)
@@ -199,7 +215,7 @@ mod tests {
         let storage = tempfile::tempdir().unwrap();
         let folder = storage.path().join("new");
         let read = || {
-            FILE.read(&folder, |json| {
+            FILE.read_in_time(&folder, |json| {
                 FILE.parse_json(&json, |pair: &[u32; 2]| pair[0])
             })
         };

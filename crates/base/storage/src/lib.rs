@@ -4,6 +4,8 @@
 //! | --- | --- |
 //! | [`disk`] | accesses the disk on another thread, with or without a time limit |
 //! | [`mod@file`] | replaces a file atomically, checks its format number, and sets it aside if it is unusable |
+//! | [`reading`] | reads the state of the last run, and lets its owner take it in late |
+//! | [`unread`] | refuses to replace a file that has not been read |
 //! | [`failure_log`] | logs once that writes fail, and once that they work again |
 //! | [`damage`] | reports damage to a file whose other records remain usable |
 //! | [`lock`] | keeps a second monitor out of the folder |
@@ -21,6 +23,8 @@ pub mod disk;
 pub mod failure_log;
 pub mod file;
 pub mod lock;
+pub mod reading;
+pub mod unread;
 
 /// Where the monitor keeps its state unless the command line names another folder.
 pub const DEFAULT_FOLDER: &str = "/var/lib/heartprobe";

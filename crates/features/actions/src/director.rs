@@ -183,15 +183,25 @@ impl Director {
         for observation in &mut self.observations {
             observation.interrupt(clock::monotonic());
         }
-        self.set_rules(rules);
+        let mut rules = rules.clone();
+        self.set_rules(&self.safe_rules(&rules));
         loop {
             if let Ok(finished) = supervisor::receive(notices, CHECK_INTERVAL) {
                 self.finish(finished.runner, &finished.subjects, &finished.result);
             }
             match inbox.try_recv() {
-                Ok(rules) => self.set_rules(&rules),
+                Ok(reloaded) => {
+                    rules = reloaded;
+                    self.set_rules(&self.safe_rules(&rules));
+                }
                 Err(mpsc::TryRecvError::Empty) => {}
                 Err(mpsc::TryRecvError::Disconnected) => break,
+            }
+            if self.storage.finish_reading() {
+                for runner in self.runners.iter().filter(|runner| !runner.is_retired) {
+                    self.restore_orders(&runner.rule);
+                }
+                self.set_rules(&rules);
             }
             self.poll(clock::monotonic());
         }
@@ -199,6 +209,13 @@ impl Director {
             self.finish(finished.runner, &finished.subjects, &finished.result);
         }
         self.save();
+    }
+
+    /// Returns the rules that may run. Until the storage is read, the hold and the hosts that count
+    /// against `at_most` are unknown, so only messages go out.
+    fn safe_rules(&self, rules: &ActionRules) -> ActionRules {
+        let is_safe = |rule: &&Arc<ActionRule>| self.storage.is_read() || rule.notifies();
+        rules.iter().filter(is_safe).cloned().collect()
     }
 
     /// Switches to new rules. The active actions of removed or changed rules are ended.
@@ -249,9 +266,8 @@ impl Director {
         self.last_poll = (0, Moment(0));
     }
 
-    /// Starts a rule, with what it did before a restart of the monitor. `watch` comes from the rule
-    /// that it replaces.
-    fn add(&mut self, rule: &Arc<ActionRule>, watch: Option<VerdictWatch>) {
+    /// Adds the saved orders of a rule to the known orders, and returns those.
+    fn restore_orders(&self, rule: &ActionRule) -> Arc<SharedOrders> {
         let known = if rule.action.takes_orders() {
             &self.shared_orders
         } else {
@@ -260,6 +276,13 @@ impl Director {
         for orders in self.storage.read_orders(&rule.name) {
             known.merge(orders);
         }
+        known.clone()
+    }
+
+    /// Starts a rule, with what it did before a restart of the monitor. `watch` comes from the rule
+    /// that it replaces.
+    fn add(&mut self, rule: &Arc<ActionRule>, watch: Option<VerdictWatch>) {
+        let known = self.restore_orders(rule);
         let earlier = self.runners.iter_mut();
         // This one waits until they have ended what they did.
         earlier
@@ -267,7 +290,7 @@ impl Director {
             .for_each(|runner| runner.orders.hurry());
         self.metrics.add(&rule.name);
         self.last_runner_number += 1;
-        let mut runner = RuleRunner::new(self.last_runner_number, rule.clone(), known.clone());
+        let mut runner = RuleRunner::new(self.last_runner_number, rule.clone(), known);
         if let Some(watch) = watch {
             runner.verdicts = watch;
         }

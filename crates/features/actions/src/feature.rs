@@ -113,7 +113,9 @@ fn direct(options: ActionOptions, runtime: Handle, inbox: &mpsc::Receiver<Action
     let Some(first) = supervisor::messages(inbox).next() else {
         return;
     };
-    storage::warn_of_removed(&options.folder, &first);
+    let (folder, known) = (options.folder.clone(), first.clone());
+    // The disk may hang. Without a thread, the next start logs the warning.
+    let _ = threads::start(move || storage::warn_of_removed(&folder, &known));
     // Without rules there are neither files nor metrics of them.
     let Some(rules) = [first]
         .into_iter()

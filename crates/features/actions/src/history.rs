@@ -17,6 +17,7 @@ use heartprobe_cluster::topic::Topic;
 use heartprobe_feature::{Feature, FeatureConfig, LocalBoxFuture, MonitorHandle};
 use heartprobe_live::{agent_restarts::AgentRestarts, snapshot::Live};
 use heartprobe_os::supervisor::{self, Duty};
+use heartprobe_storage::reading::Reading;
 use heartprobe_web::Routes;
 use tokio::task::JoinSet;
 
@@ -28,7 +29,7 @@ use crate::board::{ActionBoard, record::ActionRecord};
 pub struct ActionHistory {
     board: Arc<ActionBoard>,
     folder: Option<PathBuf>,
-    saved: Vec<ActionRecord>,
+    saved: Reading<Vec<ActionRecord>>,
     /// The number of the last record that was read from the disk.
     restored: u64,
     tasks: JoinSet<()>,
@@ -49,9 +50,7 @@ impl Feature for ActionHistory {
 
     fn attach(&mut self, live: &Live, _config: &FeatureConfig) -> Option<Arc<dyn Topic>> {
         self.board = ActionBoard::attach(live);
-        for record in std::mem::take(&mut self.saved) {
-            self.board.log.add(record);
-        }
+        self.saved.poll(|saved| restore(&self.board, saved));
         self.restored = *self.board.log.follow().borrow();
         Some(Arc::new(SharedActions(self.board.clone())))
     }
@@ -59,7 +58,12 @@ impl Feature for ActionHistory {
     fn start(&mut self, monitor: &MonitorHandle, _: &FeatureConfig) -> anyhow::Result<Routes> {
         let restarts = monitor.live.extensions.board();
         let record = record_restarts(restarts, self.board.clone());
+        let (board, late) = (self.board.clone(), std::mem::take(&mut self.saved));
         let keep = storage::keep(self.board.clone(), self.folder.clone(), self.restored);
+        let keep = async move {
+            late.finish(|saved| restore(&board, saved)).await;
+            keep.await;
+        };
         let both = async move { _ = tokio::join!(record, keep) };
         self.tasks
             .spawn(supervisor::task("action-history", Duty::Auxiliary, both));
@@ -74,6 +78,12 @@ impl Feature for ActionHistory {
                 storage::save_last(&self.board, folder).await;
             }
         })
+    }
+}
+
+fn restore(board: &ActionBoard, saved: Vec<ActionRecord>) {
+    for record in saved {
+        board.log.add(record);
     }
 }
 

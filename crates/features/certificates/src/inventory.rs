@@ -155,6 +155,13 @@ impl Inventory {
         }
     }
 
+    /// Adds the certificates of the targets that have shown none in this run.
+    pub fn add_earlier(&mut self, earlier: Self) {
+        for (key, entry) in earlier.targets {
+            self.targets.entry(key).or_insert(entry);
+        }
+    }
+
     /// Forgets the targets that are not among these.
     pub fn retain(&mut self, targets: &Intervals) {
         self.targets.retain(|key, _| targets.contains_key(key));

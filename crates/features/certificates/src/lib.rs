@@ -25,10 +25,14 @@ use heartprobe_live::{
     exposition::text::Text, extension::Extension, incidents::IncidentBoard, snapshot::Live,
 };
 use heartprobe_os::clock;
+use heartprobe_storage::reading::Reading;
 use heartprobe_web::{Routes, page::View};
 use serde_json::{Map, Value};
 
-use self::{board::CertificateBoard, settings::Urgency, storage::Saver, watcher::Watcher};
+use self::{
+    board::CertificateBoard, inventory::ServedCertificate, settings::Urgency, storage::Saver,
+    watcher::Watcher,
+};
 
 const VIEW: View = View {
     name: "certificates",
@@ -41,6 +45,7 @@ const VIEW: View = View {
 #[derive(Default)]
 pub struct Certificates {
     board: Arc<CertificateBoard>,
+    saved: Reading<Vec<ServedCertificate>>,
     watcher: Option<Worker>,
 }
 
@@ -55,7 +60,8 @@ impl Feature for Certificates {
         folder: &'a Path,
     ) -> LocalBoxFuture<'a, anyhow::Result<()>> {
         Box::pin(async move {
-            self.board.list.store(storage::read(folder).await.into());
+            self.saved = storage::read(folder).await;
+            self.saved.poll(|list| self.board.list.store(list.into()));
             Ok(())
         })
     }
@@ -78,7 +84,8 @@ impl Feature for Certificates {
             .storage
             .clone()
             .map(|folder| Saver::new(folder, self.board.list.load_full()));
-        let watcher = Watcher::new(monitor.live.clone(), self.board.clone(), saver);
+        let late = std::mem::take(&mut self.saved);
+        let watcher = Watcher::new(monitor.live.clone(), self.board.clone(), saver, late);
         self.watcher = Some(Worker::start(
             "certificates",
             Duration::ZERO,

@@ -9,6 +9,7 @@ use heartprobe_os::threads;
 use heartprobe_storage::{
     failure_log::{FailureLog, Messages},
     file::SavedFile,
+    reading::Reading,
 };
 use heartprobe_verdicts::connection::Certificate;
 use serde::{Deserialize, Serialize};
@@ -36,15 +37,17 @@ struct Content {
     certificates: Vec<(Certificate, Vec<u64>)>,
 }
 
-/// Returns the list of the last run.
-pub async fn read(folder: &Path) -> Vec<ServedCertificate> {
+/// Reads the list of the last run.
+pub async fn read(folder: &Path) -> Reading<Vec<ServedCertificate>> {
+    let (paths, folder) = (vec![folder.join(FILE.name)], folder.to_owned());
+    Reading::start(paths, move || read_list(&folder)).await
+}
+
+fn read_list(folder: &Path) -> Vec<ServedCertificate> {
     let content = FILE.read(folder, |content| {
         FILE.parse_json(&content, |content: &Content| content.format)
     });
-    let saved = content
-        .await
-        .into_iter()
-        .flat_map(|content| content.certificates);
+    let saved = content.into_iter().flat_map(|content| content.certificates);
     let served = saved.map(|(certificate, targets)| ServedCertificate {
         certificate: certificate.into(),
         targets,

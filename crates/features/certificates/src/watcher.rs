@@ -9,12 +9,13 @@ use std::{
 use heartprobe_fleet::{Class, Fleet};
 use heartprobe_live::snapshot::Live;
 use heartprobe_os::{clock, supervisor, threads};
+use heartprobe_storage::reading::Reading;
 use heartprobe_verdicts::{connection::ChainOwner, verdict::State};
 use probe_common::index::TargetIndex;
 
 use crate::{
     board::CertificateBoard,
-    inventory::{Intervals, Inventory, Sightings, chain_key},
+    inventory::{Intervals, Inventory, ServedCertificate, Sightings, chain_key},
     storage::Saver,
 };
 
@@ -35,6 +36,8 @@ pub struct Watcher {
     live: Arc<Live>,
     board: Arc<CertificateBoard>,
     saver: Option<Saver>,
+    /// The list of the last run, if the disk was slow at the start.
+    late: Reading<Vec<ServedCertificate>>,
     inventory: Inventory,
     /// The fleet from which the next two fields are derived.
     fleet: Arc<Fleet>,
@@ -45,12 +48,18 @@ pub struct Watcher {
 }
 
 impl Watcher {
-    pub fn new(live: Arc<Live>, board: Arc<CertificateBoard>, saver: Option<Saver>) -> Self {
+    pub fn new(
+        live: Arc<Live>,
+        board: Arc<CertificateBoard>,
+        saver: Option<Saver>,
+        late: Reading<Vec<ServedCertificate>>,
+    ) -> Self {
         Self {
             inventory: Inventory::restore(&board.list.load(), clock::monotonic()),
             live,
             board,
             saver,
+            late,
             fleet: Arc::default(),
             own: Vec::new(),
             all: Intervals::new(),
@@ -62,10 +71,21 @@ impl Watcher {
         let mut pause = INTERVAL;
         while supervisor::receive(stopped, pause) == Err(mpsc::RecvTimeoutError::Timeout) {
             let began = Instant::now();
+            self.restore_late();
             self.follow_fleet();
             self.collect();
             pause = (began.elapsed() * PAUSE).clamp(INTERVAL, 10 * INTERVAL);
         }
+    }
+
+    fn restore_late(&mut self) {
+        self.late.poll(|list| {
+            let now = clock::monotonic();
+            self.inventory.add_earlier(Inventory::restore(&list, now));
+            self.board.list.store(self.inventory.list(now).into());
+            // The list may have targets that the fleet no longer has.
+            self.fleet = Arc::default();
+        });
     }
 
     fn follow_fleet(&mut self) {
@@ -111,7 +131,7 @@ impl Watcher {
             .update(&self.all, &self.board.sightings(now), now);
         let list = Arc::new(self.inventory.list(now));
         self.board.list.store(list.clone());
-        if let Some(saver) = &mut self.saver {
+        if let Some(saver) = self.saver.as_mut().filter(|_| !self.late.is_pending()) {
             saver.save(list);
         }
     }

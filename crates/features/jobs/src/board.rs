@@ -179,9 +179,10 @@ impl JobBoard {
         coverage.follow(clock);
         if saved.was_killed {
             // What it saved was up to a second old.
-            coverage.doubt_end(now, REFRESH_INTERVAL.as_millis() as u64 + 1_000);
+            let resumed = self.current_coverage().start().unwrap_or(now);
+            coverage.doubt_end(resumed, REFRESH_INTERVAL.as_millis() as u64 + 1_000);
         }
-        self.coverage.store(saved.coverage.into());
+        self.change_coverage(|current| current.prepend(&saved.coverage));
         for entry in &self.table.load().jobs {
             if let Some(earlier) = saved.records.remove(&entry.job.id()) {
                 let mut earlier = Arc::unwrap_or_clone(earlier);

@@ -34,6 +34,21 @@ impl ListeningCoverage {
         self.time.end = self.time.end.max(now);
     }
 
+    /// Adds the coverage of the last run. The time between the two runs is an outage.
+    pub fn prepend(&mut self, earlier: &Self) {
+        let later = std::mem::replace(self, earlier.clone());
+        if let Some(start) = later.start() {
+            self.extend(start, false);
+            self.gaps.extend(later.gaps);
+            self.extend(later.time.end, true);
+        }
+    }
+
+    /// Returns when the monitor first listened, if it has.
+    pub fn start(&self) -> Option<u64> {
+        (self.time.end > 0).then_some(self.time.start)
+    }
+
     /// Returns when the monitor last listened.
     pub fn end(&self) -> u64 {
         self.time.end
@@ -97,4 +112,19 @@ impl ListeningCoverage {
         let join = |end, gap: &Range<u64>| if gap.start == end { gap.end } else { end };
         Some(self.gaps.iter().fold(end, join))
     }
+}
+
+#[test]
+fn coverage_that_is_read_late_excuses_only_the_time_between_the_runs() {
+    let listened = |from, to| {
+        let mut coverage = ListeningCoverage::default();
+        coverage.extend(from, false);
+        coverage.extend(to, true);
+        coverage
+    };
+    let mut coverage = listened(50, 60);
+    coverage.extend(70, false);
+    coverage.prepend(&listened(10, 20));
+    assert_eq!(coverage.outages(), [20..50, 60..70]);
+    assert_eq!((coverage.start(), coverage.end()), (Some(10), 70));
 }

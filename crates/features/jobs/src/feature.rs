@@ -23,6 +23,7 @@ use heartprobe_os::{
     supervisor::{self, Duty},
 };
 use heartprobe_rows::key_id::KeyId;
+use heartprobe_storage::reading::Reading;
 use heartprobe_web::{Routes, page::View};
 use serde_json::{Map, Value, json};
 use tokio::{net::TcpListener, sync::watch, task::JoinSet};
@@ -79,7 +80,7 @@ impl BeatFlags {
 pub struct Jobs {
     roster: Arc<Roster>,
     folder: Option<PathBuf>,
-    saved: Option<SavedJobs>,
+    saved: Reading<Option<SavedJobs>>,
     listener: Option<(TcpListener, CurrentAccess)>,
     config: Option<watch::Sender<FeatureConfig>>,
     tasks: JoinSet<()>,
@@ -110,12 +111,9 @@ impl Feature for Jobs {
     fn attach(&mut self, live: &Live, config: &FeatureConfig) -> Option<Arc<dyn Topic>> {
         self.roster = Roster::new(live.extensions.board(), live.maintenance.clone()).into();
         let (board, now) = (&self.roster.board, clock::unix_millis());
-        let known = self.saved.iter().flat_map(|saved| saved.records.clone());
         self.roster
-            .configure(config.settings.get(), known.collect(), now);
-        if let Some(saved) = self.saved.take() {
-            board.restore(saved, now);
-        }
+            .configure(config.settings.get(), Vec::new(), now);
+        self.saved.poll(|saved| self.roster.restore(saved, now));
         live.extensions.add(self.roster.clone());
         // No other feature receives beats.
         let _ = live.observed.beat_receiver.set(board.clone());
@@ -128,7 +126,12 @@ impl Feature for Jobs {
         self.tasks
             .spawn(supervisor::periodic("jobs", Duty::Vital, follow));
         if let Some(folder) = self.folder.clone() {
-            let keep = storage::keep(board.clone(), folder);
+            let (roster, late) = (self.roster.clone(), std::mem::take(&mut self.saved));
+            let keep = async move {
+                late.finish(|saved| roster.restore(saved, clock::unix_millis()))
+                    .await;
+                storage::keep(roster.board.clone(), folder).await;
+            };
             self.tasks
                 .spawn(supervisor::task("job-storage", Duty::Auxiliary, keep));
         }

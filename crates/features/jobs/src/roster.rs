@@ -22,7 +22,7 @@ use tokio::{sync::Notify, time::sleep};
 
 use crate::{
     JobRecord,
-    board::JobBoard,
+    board::{JobBoard, SavedJobs},
     config::{Excess, JobSettings, MAX_WITH_HOSTS},
     job::{Job, namesake_warning},
     maintenance,
@@ -85,6 +85,19 @@ impl Roster {
         inputs.namesakes.take_if(|_| settings.is_empty());
         (inputs.settings, inputs.fleet, inputs.windows) = (settings, None, None);
         inputs.set_jobs(&self.board, known, now);
+        self.reloaded.notify_one();
+    }
+
+    /// Adds what the last run has saved, at the start or, after a slow read, at any later time.
+    pub fn restore(&self, saved: Option<SavedJobs>, now: u64) {
+        let Some(saved) = saved else { return };
+        let mut inputs = self.inputs();
+        let mut known = saved.records.clone();
+        known.extend(self.board.records());
+        // The saved hosts keep their jobs until the fleet has been searched again.
+        (inputs.fleet, inputs.windows) = (None, None);
+        inputs.set_jobs(&self.board, known.into_iter().collect(), now);
+        self.board.restore(saved, now);
         self.reloaded.notify_one();
     }
 

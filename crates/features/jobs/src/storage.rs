@@ -22,6 +22,8 @@ use heartprobe_storage::{
     disk,
     failure_log::{FailureLog, Messages},
     file::{self, ReadError, SavedFile},
+    reading::Reading,
+    unread,
 };
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
@@ -87,13 +89,17 @@ fn parse(content: &[u8]) -> Result<Content<JobRecord>, ReadError> {
     ALL.parse_json(content, |content: &Content<JobRecord>| content.format)
 }
 
-pub(super) async fn read(folder: &Path) -> Option<SavedJobs> {
-    let (all, recent) = tokio::join!(
-        ALL.read(folder, |content| parse(&content)),
-        RECENT.read(folder, |content| (!content.is_empty())
-            .then(|| parse(&content))
-            .transpose())
-    );
+pub(super) async fn read(folder: &Path) -> Reading<Option<SavedJobs>> {
+    let paths = [ALL.name, RECENT.name].map(|name| folder.join(name));
+    let folder = folder.to_owned();
+    Reading::start(paths.into(), move || read_files(&folder)).await
+}
+
+fn read_files(folder: &Path) -> Option<SavedJobs> {
+    let all = ALL.read(folder, |content| parse(&content));
+    let recent = RECENT.read(folder, |content| {
+        (!content.is_empty()).then(|| parse(&content)).transpose()
+    });
     let mut all = all?;
     // After a downgrade, 0.2.0 has saved later runs without clearing the second file.
     if let Some(mut recent) = recent.flatten().filter(|_| all.boot_id.is_some()) {
@@ -192,6 +198,8 @@ impl JobFiles {
         let mut packed = packed.finish()?;
         packed.resize(packed.len().max(RESERVE), 0);
         let path = self.folder.join(RECENT.name);
+        // The file may be overwritten in place, which bypasses the check of `replace`.
+        unread::check(&path)?;
         file::replace(&path, &packed).or_else(|error| {
             let file = File::options().write(true).open(&path).ok();
             let fits = |file: &File| {

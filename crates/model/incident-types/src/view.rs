@@ -145,6 +145,12 @@ pub trait FleetView {
         Vec::new()
     }
 
+    /// Returns the start of this run, in ms since the Unix epoch, while the findings may lack
+    /// faults that the last run saved.
+    fn lacks_findings_before(&self) -> Option<u64> {
+        None
+    }
+
     /// Returns what the mesh has found; `None` if the mesh is off.
     fn mesh(&self) -> Option<Arc<MeshFindings>> {
         None

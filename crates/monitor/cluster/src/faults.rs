@@ -36,6 +36,8 @@ pub enum FaultSource {
     History,
     /// Verdicts cannot be saved.
     SavedState,
+    /// The disk has not returned a file of the last run.
+    UnreadFile,
     /// A discovery source is unreadable or invalid.
     Discovery,
     /// A group with discovery sources has no targets.
@@ -70,7 +72,7 @@ impl FaultSource {
     /// Returns the cause in the scope of the incident.
     pub const fn cause(self) -> &'static str {
         match self {
-            Self::History | Self::SavedState => "storage",
+            Self::History | Self::SavedState | Self::UnreadFile => "storage",
             Self::Discovery => "discovery",
             Self::EmptyGroup => "empty",
             Self::Lists => "lists",

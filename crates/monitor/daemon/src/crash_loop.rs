@@ -1,11 +1,11 @@
 //! Notices that the monitor keeps restarting. Each run may then end before it finds an outage, but
 //! would still feed the watchdog.
 
-use std::{fs, path::Path, sync::Arc, time::Duration};
+use std::{path::Path, sync::Arc, time::Duration};
 
 use heartprobe_metrics::MonitorMetrics;
 use heartprobe_os::{clock, threads};
-use heartprobe_storage::file::SavedFile;
+use heartprobe_storage::file::{SavedFile, remove};
 use serde::{Deserialize, Serialize};
 
 const FILE: SavedFile = SavedFile {
@@ -52,7 +52,7 @@ impl Starts {
 
 /// Records this start. In a crash loop, stops the watchdog until this run has lasted.
 pub async fn check(metrics: Arc<MonitorMetrics>, folder: &Path) {
-    let before = FILE.read(folder, |json| {
+    let before = FILE.read_in_time(folder, |json| {
         FILE.parse_json(&json, |starts: &Starts| starts.format)
     });
     let starts = Starts::after(before.await, clock::unix_millis());
@@ -68,7 +68,7 @@ pub async fn check(metrics: Arc<MonitorMetrics>, folder: &Path) {
     tokio::spawn(async move {
         tokio::time::sleep(MIN_RUN).await;
         metrics.fitness.set_crash_loop(false);
-        let _ = threads::run(move || fs::remove_file(file)).await;
+        let _ = threads::run(move || remove(&file)).await;
     });
 }
 

@@ -8,11 +8,12 @@ use std::{fs, io, path::Path, sync::Arc, time::Duration};
 
 use heartprobe_cluster::Membership;
 use heartprobe_live::identity::{ClusterIdentity, Identity};
-use heartprobe_os::{clock, files::set_aside, threads};
+use heartprobe_os::{clock, threads};
 use heartprobe_storage::{
     disk::DISK_TIMEOUT,
     failure_log::{FailureLog, Messages},
     file::replace,
+    unread::set_aside,
 };
 use probe_common::siphash;
 use serde::{Deserialize, Serialize};

@@ -4,7 +4,6 @@ use std::{fs, io, path::Path, sync::Arc, time::Duration};
 
 use heartprobe_live::maintenance::{Maintenance, MaintenanceWindow, MaintenanceWindows};
 use heartprobe_os::{
-    files::set_aside,
     supervisor::{self, Duty},
     text, threads,
 };
@@ -12,6 +11,7 @@ use heartprobe_storage::{
     disk::DISK_TIMEOUT,
     failure_log::{FailureLog, Messages},
     file::replace,
+    unread::set_aside,
 };
 use serde::Deserialize as _;
 use serde_json::Value;
@@ -49,13 +49,12 @@ async fn follow(maintenance: Arc<Maintenance>, file: Arc<Path>, is_read: oneshot
     let mut windows = maintenance.follow();
     maintenance.set_saved(maintenance.windows(), None);
     let owned_file = file.clone();
-    let (saved, may_overwrite) = threads::run(move || read(&owned_file))
+    let saved = threads::run(move || read(&owned_file))
         .await
         .unwrap_or_default();
     for window in saved {
         maintenance.add(window);
     }
-    let mut needs_setting_aside = !may_overwrite;
     // A weak reference lets this task end when the monitor drops the maintenance.
     let weak = Arc::downgrade(&maintenance);
     drop((maintenance, is_read));
@@ -72,12 +71,7 @@ async fn follow(maintenance: Arc<Maintenance>, file: Arc<Path>, is_read: oneshot
         }
         let (saved_file, now) = (file.clone(), windows.borrow_and_update().clone());
         let current = now.clone();
-        let written = threads::run(move || {
-            if needs_setting_aside && saved_file.exists() {
-                set_aside(&saved_file)?;
-            }
-            write(&saved_file, &now)
-        });
+        let written = threads::run(move || write(&saved_file, &now));
         let written = written.await.flatten();
         failures.record(&file, &written);
         if let Some(maintenance) = weak.upgrade() {
@@ -87,13 +81,11 @@ async fn follow(maintenance: Arc<Maintenance>, file: Arc<Path>, is_read: oneshot
                 error.map(|error| format!("cannot write {}: {error}", file.display())),
             );
         }
-        needs_setting_aside &= written.is_err();
     }
 }
 
-/// Returns the windows that can be read, and whether the file can be overwritten without loss. A file that has more than these
-/// windows is set aside.
-fn read(file: &Path) -> (Vec<MaintenanceWindow>, bool) {
+/// Returns the windows that can be read. A file that has more than these windows is set aside.
+fn read(file: &Path) -> Vec<MaintenanceWindow> {
     let text = fs::read(file).and_then(|bytes| text::decode(&bytes).map_err(io::Error::other));
     let (windows, fault) = match text {
         Ok(text) => parse(&text),
@@ -101,10 +93,9 @@ fn read(file: &Path) -> (Vec<MaintenanceWindow>, bool) {
         Err(error) => (Vec::new(), Some(error.to_string())),
     };
     let Some(fault) = fault else {
-        return (windows, true);
+        return windows;
     };
-    let aside = set_aside(file);
-    let fate = match &aside {
+    let fate = match set_aside(file) {
         Ok(aside) => format!("it is set aside as {}", aside.display()),
         Err(error) => format!("it cannot be set aside: {error}"),
     };
@@ -113,7 +104,7 @@ fn read(file: &Path) -> (Vec<MaintenanceWindow>, bool) {
         file.display(),
         windows.len()
     );
-    (windows, aside.is_ok())
+    windows
 }
 
 /// Returns the windows that can be read, and why they are not all that the text has.
@@ -205,7 +196,7 @@ mod tests {
         fs::remove_file(&storage).unwrap();
         maintenance.add(window("b"));
         assert_eq!(maintenance.save_error().await, None);
-        assert_eq!(read(&storage.join(FILE)).0.len(), 2);
+        assert_eq!(read(&storage.join(FILE)).len(), 2);
     }
 
     #[tokio::test]
@@ -233,8 +224,8 @@ mod tests {
         ];
         for (_, text, count) in &cases {
             fs::write(&file, text).unwrap();
-            let (windows, may_overwrite) = read(&file);
-            assert_eq!((windows.len(), may_overwrite), (*count, true), "{text}");
+            assert_eq!(read(&file).len(), *count, "{text}");
+            assert!(!file.exists(), "{text}");
         }
         fs::write(&file, &cases[0].1).unwrap();
         let maintenance = Arc::<Maintenance>::default();
@@ -242,7 +233,7 @@ mod tests {
         while !fs::read_to_string(&file).is_ok_and(|text| parse(&text).1.is_none()) {
             tokio::task::yield_now().await;
         }
-        assert_eq!(read(&file).0.len(), 1);
+        assert_eq!(read(&file).len(), 1);
         assert!(file.exists(), "a whole file stays");
         for (ending, text, _) in cases {
             assert_eq!(

@@ -50,7 +50,7 @@ pub(super) struct SavedHolders {
 
 impl SavedHolders {
     pub(super) async fn start(folder: &Path) -> Self {
-        let saved = FILE.read(folder, |json| {
+        let saved = FILE.read_in_time(folder, |json| {
             FILE.parse_json(&json, |saved: &Saved| saved.format)
         });
         let earlier: Arc<[u64]> = saved

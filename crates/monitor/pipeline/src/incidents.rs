@@ -6,6 +6,9 @@
 //! 7 s by default, and at most 20 s. With a longer `interval`, a host that recovered during the
 //! pause can still page. An update that takes over 10 s counts as a pause, but every wait ends in
 //! an update.
+//!
+//! If the disk is slow at the start, the thread waits for the incidents of the last run, because a
+//! running tracker cannot take them in. That wait is limited, or a dead disk would hide outages.
 
 mod changes;
 mod delays;
@@ -22,12 +25,15 @@ mod view;
 use std::{
     convert::Infallible,
     io,
-    path::Path,
+    path::{Path, PathBuf},
     sync::{Arc, mpsc},
     time::{Duration, Instant},
 };
 
-use heartprobe_cluster::outages::OutageBoard;
+use heartprobe_cluster::{
+    faults::{FaultSource, Faults},
+    outages::OutageBoard,
+};
 use heartprobe_feature::worker::Worker;
 use heartprobe_incidents::{Changes, FleetView as _, Role, Severity, Step, Tracker, text::Locale};
 use heartprobe_live::{incidents::archive, parent_windows::CutBoard, snapshot::Live};
@@ -37,11 +43,16 @@ use heartprobe_os::{
     supervisor::{self, Duty},
     threads,
 };
+use heartprobe_storage::{reading::Reading, unread};
 
 pub(crate) use self::obstacles::Obstacles;
 use self::{
-    changes::ChangeFinder, gray::GrayFailures, pauses::PauseWait, storage::IncidentStorage,
-    vetoes::UnsignedVetoes, view::LiveView,
+    changes::ChangeFinder,
+    gray::GrayFailures,
+    pauses::PauseWait,
+    storage::{EarlierIncidents, IncidentStorage},
+    vetoes::UnsignedVetoes,
+    view::LiveView,
 };
 use crate::{cluster::ClusterView, unwatched::Unwatched};
 
@@ -77,53 +88,51 @@ pub async fn start(
             .get_or_init(|| storage.join(archive::FOLDER))
             .clone()
     });
-    let (saved, ended) = match &folder {
+    let mut reading = match &folder {
         Some(folder) => storage::read(folder).await,
-        None => Default::default(),
+        None => Reading::default(),
     };
-    let has_state = saved.is_some();
-    let readable_by = saved.as_ref().map(|saved| saved.readable_by);
-    let readable_by = *(live.incidents.readable_by).get_or_init(|| readable_by.unwrap_or_default());
-    let (saved, paths) = saved.map(|saved| (saved.incidents, saved.paths)).unzip();
-    let ids = ended.iter().map(|incident| incident.headline.id.clone());
     live.incidents.page_url.get_or_init(|| locale.url.clone());
     live.incidents.locale.get_or_init(|| locale.clone());
-    let tracker = Tracker::new(locale, saved, ids.collect());
-    live.incidents.publish(tracker.open(), ended);
-    let storage = folder
-        .map(|folder| {
-            let max_bytes = live.incidents.max_archive_bytes.clone();
-            IncidentStorage::start(
-                folder,
-                max_bytes,
-                readable_by,
-                has_state.then(|| tracker.open()),
-            )
-        })
-        .transpose()?;
-    let gray = GrayFailures::new(
-        paths.unwrap_or_default(),
-        &tracker.open(),
-        &live,
-        clock::unix_millis(),
-    );
-    let driver = IncidentDriver {
-        unwatched: Unwatched::new(metrics.clone(), cluster.clone()),
-        live,
-        metrics,
-        cluster,
-        tracker,
-        storage,
-        gray,
-        vetoes: UnsignedVetoes::default(),
-        finder: ChangeFinder::default(),
-        last_full_read: Instant::now(),
-        started: Instant::now(),
-        has_judged: false,
-    };
-    Worker::with_duty("incidents", Duty::Vital, EXIT_TIMEOUT, move |stopped| {
-        driver.run(&stopped);
-    })
+    let storage = storage.map(Path::to_owned);
+    let driver =
+        move |earlier| IncidentDriver::new(live, metrics, cluster, storage, locale, earlier);
+    let earlier = reading.poll(|earlier| earlier);
+    if !reading.is_pending() {
+        let driver = driver(earlier.unwrap_or_default())?;
+        return Worker::with_duty("incidents", Duty::Vital, EXIT_TIMEOUT, move |stopped| {
+            driver.run(&stopped, reading);
+        });
+    }
+    Worker::with_duty(
+        "incidents",
+        Duty::Vital,
+        EXIT_TIMEOUT,
+        move |stopped| match wait_for_disk(&mut reading, &stopped).map(driver) {
+            Some(Ok(driver)) => driver.run(&stopped, reading),
+            Some(Err(error)) => tracing::error!("cannot track incidents: {error}"),
+            None => {}
+        },
+    )
+}
+
+/// Returns the incidents of the last run, or none if the disk hangs; `None` if the monitor stops.
+fn wait_for_disk(
+    reading: &mut Reading<EarlierIncidents>,
+    stopped: &mpsc::Receiver<Infallible>,
+) -> Option<EarlierIncidents> {
+    while supervisor::receive(stopped, BUSY_INTERVAL) == Err(mpsc::RecvTimeoutError::Timeout) {
+        if let Some(earlier) = reading.poll(|earlier| earlier) {
+            return Some(earlier);
+        }
+        if reading.is_overdue() {
+            tracing::warn!(
+                "continuing without the incidents of the last run: outages that last get new incidents"
+            );
+            return Some(EarlierIncidents::default());
+        }
+    }
+    None
 }
 
 struct IncidentDriver {
@@ -131,6 +140,8 @@ struct IncidentDriver {
     metrics: Arc<MonitorMetrics>,
     cluster: Option<Arc<ClusterView>>,
     tracker: Tracker,
+    /// The monitor's storage folder.
+    folder: Option<PathBuf>,
     storage: Option<IncidentStorage>,
     gray: GrayFailures,
     unwatched: Unwatched,
@@ -142,11 +153,61 @@ struct IncidentDriver {
 }
 
 impl IncidentDriver {
-    fn run(mut self, stopped: &mpsc::Receiver<Infallible>) {
+    /// Continues with the `earlier` incidents, and publishes them.
+    fn new(
+        live: Arc<Live>,
+        metrics: Arc<MonitorMetrics>,
+        cluster: Option<Arc<ClusterView>>,
+        folder: Option<PathBuf>,
+        locale: Locale,
+        earlier: EarlierIncidents,
+    ) -> io::Result<Self> {
+        let (EarlierIncidents { open, ended }, board) = (earlier, &live.incidents);
+        let has_state = open.is_some();
+        let readable_by = open.as_ref().map(|open| open.readable_by);
+        let readable_by = *(board.readable_by).get_or_init(|| readable_by.unwrap_or_default());
+        let (saved, paths) = open.map(|open| (open.incidents, open.paths)).unzip();
+        let ids = ended.iter().map(|incident| incident.headline.id.clone());
+        let tracker = Tracker::new(locale, saved, ids.collect());
+        board.publish(tracker.open(), ended);
+        let storage = folder.as_ref().map(|folder| {
+            IncidentStorage::start(
+                folder.join(archive::FOLDER),
+                board.max_archive_bytes.clone(),
+                readable_by,
+                has_state.then(|| tracker.open()),
+            )
+        });
+        let gray = GrayFailures::new(
+            paths.unwrap_or_default(),
+            &tracker.open(),
+            &live,
+            clock::unix_millis(),
+        );
+        Ok(Self {
+            unwatched: Unwatched::new(metrics.clone(), cluster.clone()),
+            live,
+            metrics,
+            cluster,
+            tracker,
+            folder,
+            storage: storage.transpose()?,
+            gray,
+            vetoes: UnsignedVetoes::default(),
+            finder: ChangeFinder::default(),
+            last_full_read: Instant::now(),
+            started: Instant::now(),
+            has_judged: false,
+        })
+    }
+
+    /// Runs until the monitor stops. `overdue` is the read that the tracker has not waited for.
+    fn run(mut self, stopped: &mpsc::Receiver<Infallible>, mut overdue: Reading<EarlierIncidents>) {
         threads::yield_to_probers();
         let (mut seen, mut busy_until, mut idle_until) = (0, Instant::now(), Instant::now());
         let mut pause = PauseWait::new(clock::boot_time());
         while supervisor::receive(stopped, BUSY_INTERVAL) == Err(mpsc::RecvTimeoutError::Timeout) {
+            overdue.poll(drop);
             // In a cluster, the votes of the other monitors are fresh.
             if self.cluster.is_none()
                 && pause.waits(&self.live.whole_fleet().classes, clock::boot_time())
@@ -189,6 +250,20 @@ impl IncidentDriver {
             .map_or(Role::Alone, |cluster| cluster.role())
     }
 
+    /// Reports a stored file whose read is late, and returns whether there is one.
+    fn report_unread_file(&self) -> bool {
+        let file = self.folder.as_deref().and_then(unread::late_in);
+        let fault = file.as_ref().map(|file| {
+            format!(
+                "the disk has not answered since the start: still reading {}",
+                file.display()
+            )
+        });
+        let faults = self.live.extensions.board::<Faults>();
+        faults.set(FaultSource::UnreadFile, fault);
+        file.is_some()
+    }
+
     fn step(&mut self) {
         // Before the fleet is read, which may be empty until the monitor is ready.
         let role = self.role();
@@ -223,6 +298,8 @@ impl IncidentDriver {
             time,
             self.started.elapsed(),
         );
+        // Before the findings are read, which lack the content of such a file.
+        view.has_unread_file = self.report_unread_file();
         view.has_older_peer = self
             .cluster
             .as_deref()

@@ -11,6 +11,7 @@ use heartprobe_storage::{
     disk,
     failure_log::{FailureLog, Messages},
     file::SavedFile,
+    reading::Reading,
 };
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
@@ -43,12 +44,16 @@ struct SavedActions<R> {
     records: Vec<R>,
 }
 
-/// Returns the records of earlier runs, oldest first.
-pub async fn read(folder: &Path) -> Vec<ActionRecord> {
-    let saved = FILE.read(folder, |json| {
-        FILE.parse_json(&json, |saved: &SavedActions<ActionRecord>| saved.format)
-    });
-    saved.await.map(|saved| saved.records).unwrap_or_default()
+/// Reads the records of earlier runs, oldest first.
+pub async fn read(folder: &Path) -> Reading<Vec<ActionRecord>> {
+    let (paths, folder) = (vec![folder.join(FILE.name)], folder.to_owned());
+    let read = move || {
+        let saved = FILE.read(&folder, |json| {
+            FILE.parse_json(&json, |saved: &SavedActions<ActionRecord>| saved.format)
+        });
+        saved.map(|saved| saved.records).unwrap_or_default()
+    };
+    Reading::start(paths, read).await
 }
 
 /// Returns a function that writes the current records. It needs no lock, so it may run at a low

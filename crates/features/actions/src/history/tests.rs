@@ -160,7 +160,8 @@ async fn records_are_saved_while_the_monitor_runs() {
     let saved = tokio::time::timeout(Duration::from_mins(1), until_saved).await;
     keep.abort();
     assert_eq!(saved, Ok(()));
-    assert_eq!(storage::read(folder.path()).await, [restart(1, 1_000)]);
+    let saved = storage::read(folder.path()).await.in_time();
+    assert_eq!(saved.unwrap(), [restart(1, 1_000)]);
 }
 
 #[test]

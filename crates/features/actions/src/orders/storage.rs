@@ -14,7 +14,9 @@ use heartprobe_live::maintenance::{Hold, Maintenance};
 use heartprobe_os::{files::replace_with, supervisor};
 use heartprobe_storage::{
     failure_log::{FailureLog, Messages},
-    file::replace,
+    file::{remove, replace},
+    reading::Reading,
+    unread,
 };
 use serde::Deserialize as _;
 use serde_json::{Value, json};
@@ -47,7 +49,6 @@ const MESSAGES: Messages = Messages {
 /// actions only once, for [`FLUSH_TIMEOUT`].
 #[derive(Debug)]
 pub struct ActionStorage {
-    folder: PathBuf,
     /// Whether actions are held, also by operators of other monitors.
     maintenance: Arc<Maintenance>,
     shared: Arc<StorageState>,
@@ -57,45 +58,72 @@ pub struct ActionStorage {
     flush: Option<mpsc::Receiver<()>>,
     /// The oldest release that must be able to read the files of rules.
     readable_by: Release,
+    /// The latest content of each file, so that a reload does not wait for the disk.
+    files: Mutex<Files>,
+    reading: Reading<(Files, Hold)>,
 }
+
+/// The content of the files of rules, by name.
+type Files = BTreeMap<Arc<str>, Vec<u8>>;
 
 #[derive(Debug, Default)]
 struct StorageState {
     /// The pending content by file name. Empty content removes the file.
-    changed: Mutex<BTreeMap<Arc<str>, Vec<u8>>>,
+    changed: Mutex<Files>,
     /// Dropped when all that is pending has been written, or has failed.
     flushed: Mutex<Option<mpsc::Sender<()>>>,
 }
 
 impl ActionStorage {
     /// Opens the folder for actions below the monitor's `folder`, and creates it if it does not exist.
+    /// If the disk hangs, it returns before the folder [is read](Self::is_read).
     ///
     /// # Errors
     /// If no thread can be started.
     pub fn open(folder: &Path, maintenance: Arc<Maintenance>) -> io::Result<Self> {
         let folder = folder.join("actions");
-        if let Err(error) = fs::create_dir_all(&folder) {
-            tracing::warn!(
-                "cannot create {}: {error}; after a restart actions start from scratch. Choose another folder with --storage.path",
-                folder.display()
-            );
-        }
+        let owned_folder = folder.clone();
+        let mut reading = Reading::start_blocking(vec![folder.clone()], move || {
+            (read_files(&owned_folder), decided(&owned_folder))
+        });
+        let files = reading.poll(|(files, hold)| {
+            maintenance.set_hold(hold);
+            files
+        });
         let shared = Arc::new(StorageState::default());
-        maintenance.set_hold(decided(&folder));
 
-        let (owned_folder, state, decisions) =
-            (folder.clone(), shared.clone(), maintenance.clone());
+        let (owned_folder, state, decisions) = (folder, shared.clone(), maintenance.clone());
         let writer = Worker::start("action-storage", CLOSE_TIMEOUT, move |woken| {
             state.follow(&owned_folder, &decisions, &woken);
         })?;
         Ok(Self {
-            folder,
             maintenance,
             shared,
             writer,
             flush: None,
             readable_by: Release::default(),
+            files: Mutex::new(files.unwrap_or_default()),
+            reading,
         })
+    }
+
+    /// Returns whether the orders and the hold of the last run are known.
+    pub(crate) const fn is_read(&self) -> bool {
+        !self.reading.is_pending()
+    }
+
+    /// Takes in the folder if its read has ended late. Returns whether that has just happened.
+    pub(crate) fn finish_reading(&mut self) -> bool {
+        let known = self.files.get_mut().unwrap_or_else(PoisonError::into_inner);
+        let taken = self.reading.poll(|(files, hold)| {
+            self.maintenance.set_hold(hold);
+            known.extend(files);
+        });
+        taken.is_some()
+    }
+
+    fn files(&self) -> MutexGuard<'_, Files> {
+        self.files.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Sets the oldest release that must be able to read the orders after a rollback.
@@ -168,16 +196,44 @@ impl ActionStorage {
 
     /// Returns what was written for a rule last, if there is anything.
     pub fn read(&self, rule: &str) -> Option<Vec<u8>> {
-        let waiting = self.shared.changed().get(rule).cloned();
-        let orders = waiting.or_else(|| fs::read(file(&self.folder, rule)).ok());
+        let orders = self.files().get(rule).cloned();
         orders.filter(|orders| !orders.is_empty())
     }
 
     /// Has orders written at once to the file with this name, without waiting for that. Without orders it is removed.
     pub fn write(&self, name: Arc<str>, orders: Vec<u8>) {
+        if orders.is_empty() {
+            self.files().remove(&name);
+        } else {
+            self.files().insert(name.clone(), orders.clone());
+        }
         self.shared.changed().insert(name, orders);
         self.writer.send(());
     }
+}
+
+/// Reads the files of all rules, and creates their folder if necessary.
+fn read_files(folder: &Path) -> Files {
+    let entries = fs::create_dir_all(folder).and_then(|()| fs::read_dir(folder));
+    let entries = entries.inspect_err(|error| {
+        tracing::warn!(
+            "cannot create {}: {error}; after a restart actions start from scratch. Choose another folder with --storage.path",
+            folder.display()
+        );
+    });
+    let files = entries.into_iter().flatten().flatten().filter_map(|entry| {
+        let (path, name) = (entry.path(), entry.file_name());
+        let name = name.to_str()?.strip_suffix(".json")?;
+        let content = fs::read(&path).inspect_err(|error| {
+            if error.kind() != io::ErrorKind::NotFound {
+                let _ = unread::set_aside(&path);
+                let path = path.display();
+                tracing::warn!(%path, "cannot read {path}: {error}; its rule starts without what it did before");
+            }
+        });
+        Some((name.into(), content.ok()?))
+    });
+    files.collect()
 }
 
 /// Warns about each removed rule with actions that were never ended. Without the rule, the monitor does not know how to end them.
@@ -289,19 +345,12 @@ fn file(folder: &Path, name: &str) -> PathBuf {
     folder.join(format!("{name}.json"))
 }
 
-fn remove(file: &Path) -> io::Result<()> {
-    match fs::remove_file(file) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        removed => removed,
-    }
-}
-
 impl StorageState {
     fn flushed(&self) -> MutexGuard<'_, Option<mpsc::Sender<()>>> {
         self.flushed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn changed(&self) -> MutexGuard<'_, BTreeMap<Arc<str>, Vec<u8>>> {
+    fn changed(&self) -> MutexGuard<'_, Files> {
         self.changed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -373,7 +422,7 @@ mod tests {
             }
         };
         storage.write("drain".into(), b"[]".to_vec());
-        until(&|| storage.read("drain").is_some());
+        until(&|| folder.path().join("actions/drain.json").exists());
         hold(folder.path(), true).unwrap();
         until(&|| storage.is_held());
         let again = open();

@@ -14,7 +14,7 @@ async fn start(folder: &Path, jobs: usize) -> (JobBoard, JobFiles) {
         &(0..jobs).map(job).collect::<Vec<_>>(),
         clock::unix_millis(),
     );
-    if let Some(saved) = read(folder).await {
+    if let Some(saved) = read(folder).await.in_time().flatten() {
         board.restore(saved, clock::unix_millis());
     }
     (board, JobFiles::new(folder))
@@ -81,7 +81,7 @@ async fn one_report_among_many_jobs_rewrites_only_the_small_file() {
     report(&board, Outcome::Failed);
     files.save(&board, false).unwrap();
     assert_eq!(all(), before);
-    let saved = read(folder.path()).await.unwrap();
+    let saved = read_files(folder.path()).unwrap();
     assert_eq!(
         (saved.records.len(), saved.is_same_boot, saved.was_killed),
         (FEW + 1, true, true)

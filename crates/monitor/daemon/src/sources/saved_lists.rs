@@ -7,11 +7,14 @@ use std::{
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering::Relaxed},
+        mpsc,
     },
 };
 
 use heartprobe_config::{Listing, TargetSource};
+use heartprobe_os::{hang::HangDetector, threads};
 use heartprobe_storage::{
+    disk::DISK_TIMEOUT,
     failure_log::{FailureLog, Messages},
     file::replace,
 };
@@ -55,6 +58,16 @@ impl SavedLists {
             );
         }
         listing
+    }
+
+    /// Works like [`Self::read`], but gives up on a disk that hangs, so that the server is asked.
+    /// The copy needs no protection, because only a newer valid list replaces it.
+    pub fn read_in_time(&self, source: &Arc<TargetSource>, list: &Path) -> Option<Listing> {
+        let (saved, source, list) = (self.clone(), source.clone(), list.to_owned());
+        let (detector, (done, result)) = (HangDetector::default(), mpsc::channel());
+        let read = move || drop(done.send(saved.read(&source, &list)));
+        threads::spawn("saved-lists", detector.observe(read)).ok()?;
+        detector.receive(&result, DISK_TIMEOUT)?
     }
 
     /// Saves the text of a valid list.

@@ -9,18 +9,20 @@ use std::{
 
 use heartprobe_incidents::register::{Journal, Register, RegisterState};
 use heartprobe_os::files;
-use heartprobe_storage::disk;
+use heartprobe_storage::unread;
 
-const NAME: &str = "hosts.register";
+pub const NAME: &str = "hosts.register";
 
 /// Without a usable file, the tracker falls back on the saved counters, as after an upgrade.
-pub async fn read(folder: &Path) -> Option<Register> {
+pub fn read(folder: &Path) -> Option<Register> {
     let path = folder.join(NAME);
-    let content = disk::with_timeout(move || {
-        files::remove_unfinished(&path);
-        fs::read(path)
+    files::remove_unfinished(&path);
+    let content = fs::read(&path).inspect_err(|error| {
+        if error.kind() != io::ErrorKind::NotFound {
+            let _ = unread::set_aside(&path);
+        }
     });
-    Register::parse(&content.await.ok()?)
+    Register::parse(&content.ok()?)
 }
 
 /// Brings the file up to date. `written` is what it holds; after an error, that is unknown.
@@ -30,6 +32,7 @@ pub fn write(
     state: &RegisterState,
 ) -> io::Result<()> {
     let path = folder.join(NAME);
+    unread::check(&path)?;
     let mut journal = written
         .take()
         .filter(|journal| !journal.is_bloated(state) && path.exists());

@@ -14,9 +14,9 @@ use heartprobe_incidents::{
 use heartprobe_live::incidents::{RECENT, archive};
 use heartprobe_os::{supervisor, threads};
 use heartprobe_storage::{
-    disk,
     failure_log::{FailureLog, Messages},
     file::{ReadError, SavedFile},
+    reading::Reading,
 };
 use serde::{Deserialize, Serialize, de::IgnoredAny};
 
@@ -84,19 +84,28 @@ impl OpenIncidents {
     }
 }
 
-/// Returns the open incidents of the last run, and the last ones that ended, the oldest first.
-pub async fn read(folder: &Path) -> (Option<OpenIncidents>, Vec<Arc<Incident>>) {
-    let open = FILE.read(folder, |json| OpenIncidents::parse(&json));
-    let owned_folder = folder.to_owned();
-    let ended = disk::with_timeout(move || archive::find(&owned_folder, 0, RECENT, |_| true));
-    let (mut open, ended, register) = tokio::join!(open, ended, register_file::read(folder));
-    if let Some((open, register)) = open.as_mut().zip(register) {
-        open.incidents.set_register(register);
-    }
-    // An unreadable archive cannot be appended to either, and the writer logs that.
-    let mut ended = ended.unwrap_or_default();
-    ended.reverse();
-    (open, ended)
+/// The incidents of the last run.
+#[derive(Default)]
+pub struct EarlierIncidents {
+    pub open: Option<OpenIncidents>,
+    /// The last ones that ended, the oldest first.
+    pub ended: Vec<Arc<Incident>>,
+}
+
+pub async fn read(folder: &Path) -> Reading<EarlierIncidents> {
+    let paths = [FILE.name, register_file::NAME].map(|name| folder.join(name));
+    let folder = folder.to_owned();
+    let read = move || {
+        let mut open = FILE.read(&folder, |json| OpenIncidents::parse(&json));
+        if let Some((open, register)) = open.as_mut().zip(register_file::read(&folder)) {
+            open.incidents.set_register(register);
+        }
+        // An unreadable archive cannot be appended to either, and the writer logs that.
+        let mut ended = archive::find(&folder, 0, RECENT, |_| true).unwrap_or_default();
+        ended.reverse();
+        EarlierIncidents { open, ended }
+    };
+    Reading::start(paths.into(), read).await
 }
 
 /// What one write saves.

@@ -59,6 +59,8 @@ pub struct LiveView<'a> {
     /// A restored verdict is older than that, but was not confirmed meanwhile.
     uptime: Duration,
     pub has_older_peer: bool,
+    /// Whether the read of a stored file is late.
+    pub has_unread_file: bool,
 }
 
 impl<'a> LiveView<'a> {
@@ -75,6 +77,7 @@ impl<'a> LiveView<'a> {
             disputed: overview.disputed_targets(),
             changed: None,
             has_older_peer: false,
+            has_unread_file: false,
             outages: live.extensions.board(),
             windows: live.maintenance.current(),
             parent_windows: ParentWindows::of(&overview),
@@ -221,6 +224,11 @@ impl FleetView for LiveView<'_> {
             .flat_map(|extension| extension.findings(self, self.time))
             .chain(unwatched)
             .collect()
+    }
+
+    fn lacks_findings_before(&self) -> Option<u64> {
+        let started = self.time.saturating_sub(self.uptime.as_millis() as u64);
+        self.has_unread_file.then_some(started)
     }
 
     fn mesh(&self) -> Option<Arc<MeshFindings>> {

@@ -2,13 +2,13 @@
 //! run must not take them for hosts that have never answered.
 
 use std::{
-    fs, io,
+    io,
     path::Path,
     time::{Duration, Instant},
 };
 
 use heartprobe_fleet::{Fleet, TargetId};
-use heartprobe_storage::file::SavedFile;
+use heartprobe_storage::file::{self, SavedFile};
 use serde::{Deserialize, Serialize};
 
 const FILE: SavedFile = SavedFile {
@@ -37,7 +37,7 @@ pub struct AddedTargets {
 
 impl AddedTargets {
     pub async fn read(folder: &Path) -> Self {
-        let read = FILE.read(folder, |json| {
+        let read = FILE.read_in_time(folder, |json| {
             FILE.parse_json(&json, |saved: &Self| saved.format)
         });
         read.await.unwrap_or_default()
@@ -65,6 +65,6 @@ impl AddedTargets {
 
     /// Removes the file after the counters were saved. If it stays, it only names known targets.
     pub fn remove(folder: &Path) {
-        let _ = fs::remove_file(folder.join(FILE.name));
+        let _ = file::remove(&folder.join(FILE.name));
     }
 }

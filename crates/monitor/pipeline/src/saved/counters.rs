@@ -116,8 +116,10 @@ impl RecordWriter<'_> {
 impl SavedCounters {
     /// Reads what an earlier run has saved in `folder`. A file that cannot be used is set aside.
     pub async fn read(folder: &Path) -> Option<Self> {
-        let (saved, added) =
-            tokio::join!(FILE.read(folder, Self::parse), AddedTargets::read(folder));
+        let (saved, added) = tokio::join!(
+            FILE.read_in_time(folder, Self::parse),
+            AddedTargets::read(folder)
+        );
         saved?.with_targets(&added.targets)
     }
 

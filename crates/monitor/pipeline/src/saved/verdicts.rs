@@ -85,7 +85,9 @@ impl<F: Fn() -> I, I: Iterator<Item = SavedTarget>> Serialize for LazyList<F> {
 impl SavedVerdicts {
     /// Reads what an earlier run has saved in `folder`, if that is not too long ago. A file that cannot be used is set aside.
     pub async fn read(folder: &Path) -> Option<Self> {
-        let mut saved = FILE.read(folder, |content| Self::parse(&content)).await?;
+        let mut saved = FILE
+            .read_in_time(folder, |content| Self::parse(&content))
+            .await?;
         // The clock may have been set back.
         let age = Duration::from_nanos(clock::realtime().abs_diff(saved.time));
         if age >= MAX_AGE {

@@ -139,7 +139,7 @@ impl Reader {
         let wanted = lock(&self.wanted).clone();
         let url = PathBuf::from(wanted.lists.to_string());
         if wanted.is_remote()
-            && let Some(listing) = self.saved.read(&wanted, &url)
+            && let Some(listing) = self.saved.read_in_time(&wanted, &url)
         {
             self.set_files(&wanted, std::slice::from_ref(&url));
             self.known.entry(url).or_default().listing = Some(Arc::new(listing));
