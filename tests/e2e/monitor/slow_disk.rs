@@ -1,4 +1,4 @@
-//! The monitor starts while opening its stored files blocks.
+//! The monitor starts while opening its stored files blocks, or after a kill during a write.
 
 use std::{
     fs::{self, File},
@@ -329,4 +329,27 @@ fn rules_continue_when_the_disk_answers_after_pages_have_stopped_waiting() {
         site.lines("fenced"),
         expected.map(|(step, host)| format!("{step} {host}"))
     );
+}
+
+#[test]
+fn start_removes_the_unfinished_files_of_a_kill() {
+    require_root!();
+    let net = Net::new();
+    let (site, daemon) = Site::start(&net);
+    let unfinished = [
+        "actions/page.json",
+        "actions/removed.json",
+        "identity.json",
+        "maintenance.json",
+        "jobs.json.gz",
+    ];
+    let unfinished = unfinished.map(|name| site.storage.join(format!("{name}.1.new")));
+    let daemon = daemon.restart_unready(Signal::KILL, || {
+        for file in &unfinished {
+            fs::write(file, "{").unwrap();
+        }
+    });
+    site.until(&daemon, "they are removed", || {
+        !unfinished.iter().any(|file| file.exists())
+    });
 }

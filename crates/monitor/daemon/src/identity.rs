@@ -8,7 +8,7 @@ use std::{fs, io, path::Path, sync::Arc, time::Duration};
 
 use heartprobe_cluster::Membership;
 use heartprobe_live::identity::{ClusterIdentity, Identity};
-use heartprobe_os::{clock, threads};
+use heartprobe_os::{clock, files::remove_unfinished, threads};
 use heartprobe_storage::{
     disk::DISK_TIMEOUT,
     failure_log::{FailureLog, Messages},
@@ -113,6 +113,7 @@ fn write(file: &Path, saved: &Saved) -> io::Result<()> {
 
 /// Returns the saved identity, if `owner` may use it. An unusable file is set aside.
 fn read(file: &Path, owner: &Owner) -> Option<Identity> {
+    remove_unfinished(file);
     let path = file.display();
     match fs::read(file).and_then(|json| Ok(serde_json::from_slice::<Saved>(&json)?)) {
         Ok(saved) if owner.may_inherit_from(&saved.owner) => return Some(saved.identity),

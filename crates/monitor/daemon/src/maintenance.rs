@@ -4,6 +4,7 @@ use std::{fs, io, path::Path, sync::Arc, time::Duration};
 
 use heartprobe_live::maintenance::{Maintenance, MaintenanceWindow, MaintenanceWindows};
 use heartprobe_os::{
+    files::remove_unfinished,
     supervisor::{self, Duty},
     text, threads,
 };
@@ -86,6 +87,7 @@ async fn follow(maintenance: Arc<Maintenance>, file: Arc<Path>, is_read: oneshot
 
 /// Returns the windows that can be read. A file that has more than these windows is set aside.
 fn read(file: &Path) -> Vec<MaintenanceWindow> {
+    remove_unfinished(file);
     let text = fs::read(file).and_then(|bytes| text::decode(&bytes).map_err(io::Error::other));
     let (windows, fault) = match text {
         Ok(text) => parse(&text),

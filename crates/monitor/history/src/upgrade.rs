@@ -3,7 +3,7 @@
 
 use std::{fs, io, path::Path};
 
-use heartprobe_os::files::replace;
+use heartprobe_os::files::{remove_unfinished, replace};
 
 use super::files::dated_files;
 
@@ -19,6 +19,7 @@ pub(super) fn mark(events: &Path) -> io::Result<()> {
         Some(last) => last.file.known_until()? + last.skew,
         None => 0,
     };
+    remove_unfinished(&file);
     file.parent().map_or(Ok(()), fs::create_dir_all)?;
     replace(&file, end.to_string().as_bytes(), 0o644)
 }

@@ -223,7 +223,12 @@ fn read_files(folder: &Path) -> Files {
     });
     let files = entries.into_iter().flatten().flatten().filter_map(|entry| {
         let (path, name) = (entry.path(), entry.file_name());
-        let name = name.to_str()?.strip_suffix(".json")?;
+        let name = name.to_str()?;
+        // A kill has left it. The files of the hold stay, because a command may be writing one.
+        if name.contains(".json.") && path.extension().is_some_and(|suffix| suffix == "new") {
+            let _ = fs::remove_file(&path);
+        }
+        let name = name.strip_suffix(".json")?;
         let content = fs::read(&path).inspect_err(|error| {
             if error.kind() != io::ErrorKind::NotFound {
                 let _ = unread::set_aside(&path);
