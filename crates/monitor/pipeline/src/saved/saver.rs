@@ -35,6 +35,9 @@ const COUNTERS_INTERVAL: Duration = Duration::from_secs(10);
 const VERDICTS_PAUSE: u32 = 9;
 const COUNTERS_PAUSE: u32 = 19;
 
+/// The longest such pause. Without it, one write to a frozen disk would stop saves for a long time.
+const MAX_PAUSE: Duration = Duration::from_mins(1);
+
 const MESSAGES: Messages = Messages {
     failure: "cannot save verdicts in",
     advice: "after a restart all targets are pending until they are judged again, and counters start at 0. Choose another \
@@ -86,7 +89,7 @@ impl StateSaver {
             live.extensions
                 .board::<Faults>()
                 .set(FaultSource::SavedState, fault);
-            sleep(started.elapsed() * VERDICTS_PAUSE).await;
+            sleep(pause_after(started.elapsed(), VERDICTS_PAUSE)).await;
             if live.fleet.load().is_large() {
                 sleep(LARGE_FLEET_PAUSE).await;
             }
@@ -119,7 +122,7 @@ impl StateSaver {
                 };
                 saved = written.is_ok().then(|| (fleet, added.unwrap_or_default()));
             }
-            pause = COUNTERS_INTERVAL.max(started.elapsed() * COUNTERS_PAUSE);
+            pause = COUNTERS_INTERVAL.max(pause_after(started.elapsed(), COUNTERS_PAUSE));
         }
     }
 
@@ -147,4 +150,14 @@ impl StateSaver {
             )
         })
     }
+}
+
+fn pause_after(save: Duration, factor: u32) -> Duration {
+    (save * factor).min(MAX_PAUSE)
+}
+
+#[test]
+fn frozen_disk_delays_the_next_save_by_at_most_a_minute() {
+    let pause = |seconds| pause_after(Duration::from_secs(seconds), COUNTERS_PAUSE).as_secs();
+    assert_eq!([1, 120].map(pause), [19, 60]);
 }
