@@ -27,6 +27,7 @@
 //! as the open incidents, comes back as an argument made of [`values`].
 
 mod clocks;
+mod compat;
 mod due;
 mod grouping;
 mod inventory;

@@ -59,7 +59,7 @@ pub struct FirstVerdicts {
 enum Heritage {
     #[default]
     Nothing,
-    /// An older release saved only the failing hosts.
+    /// Only the failing hosts, without a register.
     Records,
     Register,
 }

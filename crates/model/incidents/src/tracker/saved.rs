@@ -1,30 +1,25 @@
 //! What a tracker leaves for the next run. It is saved on disk: add fields with a default, and
 //! rename none.
 
+mod compat;
 pub mod hosts;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use heartprobe_fleet::TargetId;
 use serde::{Deserialize, Serialize};
 
 use self::hosts::SavedHosts;
-use super::{
-    life_cycle::{findings, paths},
-    values::{Clock, Member, MemberId, OpenIncident},
-};
-use crate::{
-    Incident, IncidentKind, IncidentScope, Pattern, Release, Severity, register::Register,
-};
+use super::values::{Clock, Member, MemberId, OpenIncident};
+use crate::{Incident, register::Register};
 
 /// The open incidents, for the next run.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct SavedIncidents {
     open: Vec<SavedIncident>,
-    /// The open incidents that an older release could not parse. It ignores this field.
+    /// Further open incidents, see [`Self::for_release`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     later: Vec<SavedIncident>,
-    /// The keys of hosts that have never answered, for release 0.3.0.
+    /// See [`SavedHosts::unanswered`].
     #[serde(default)]
     unanswered: Vec<u64>,
     #[serde(default)]
@@ -32,7 +27,7 @@ pub struct SavedIncidents {
     /// The tracker's clock at its last step, and that time in ms since the Unix epoch.
     #[serde(default)]
     pub(super) clock: Option<(Clock, u64)>,
-    /// Release 0.2.0 keeps the incidents of jobs and paths apart, and without members.
+    /// The incidents of jobs and paths, if [`Self::for_release`] keeps them apart.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     jobs: Vec<Incident>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -49,40 +44,9 @@ struct SavedIncident {
     well_since: BTreeMap<u64, Clock>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     services: BTreeMap<u64, Vec<String>>,
-    /// The groups of a page for several. Release 0.5.0 ends that page, and must page for each
-    /// group instead, which it does only if the incident does not name them.
+    /// The groups of a page for several, see [`compat::without_groups`].
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     groups: BTreeSet<String>,
-}
-
-/// Returns the only member that release 0.4.0 gives to an incident of unwatched hosts.
-fn finding_key(incident: &Incident) -> Option<u64> {
-    match &incident.headline.scope {
-        scope @ IncidentScope::Unwatched(id) if scope.unwatched_cause().is_some() => {
-            Some(findings::key(IncidentKind::Unwatched, id))
-        }
-        _ => None,
-    }
-}
-
-impl SavedIncident {
-    /// Replaces that member by the hosts that the incident names. Returns whether others may lack.
-    fn replace_finding(&mut self, hosts: Option<&SavedHosts>) -> bool {
-        let (key, incident) = (finding_key(&self.incident), &mut self.incident);
-        self.affected.retain(|&affected| Some(affected) != key);
-        if key.is_none() || !self.affected.is_empty() || !self.recovering.is_empty() {
-            return false;
-        }
-        self.affected = incident.members.iter().map(TargetId::key).collect();
-        incident.peak = self.affected.len() as u32;
-        let lacks_answer = hosts
-            .zip(self.affected.first())
-            .is_some_and(|(hosts, &key)| hosts.lacks_answer(key));
-        if incident.headline.severity == Severity::Warning && lacks_answer {
-            incident.headline.pattern = Pattern::NeverAnswered;
-        }
-        true
-    }
 }
 
 impl SavedIncidents {
@@ -100,13 +64,10 @@ impl SavedIncidents {
                 members
                     .filter(|member| member.is_affected == is_affected)
                     .map(|member| member.key)
-                    .chain(finding_key(&open.incident).filter(|_| is_affected))
+                    .chain(compat::finding_key(&open.incident).filter(|_| is_affected))
                     .collect()
             };
-            let (mut incident, mut groups) = (Incident::clone(&open.incident), BTreeSet::new());
-            if open.has_several_groups() {
-                groups.append(&mut incident.groups);
-            }
+            let (incident, groups) = compat::without_groups(open);
             SavedIncident {
                 incident,
                 groups,
@@ -136,26 +97,9 @@ impl SavedIncidents {
         }
     }
 
-    /// Arranges the incidents so that `release` continues those that it knows after a rollback.
-    pub fn for_release(mut self, release: Release) -> Self {
-        for saved in std::mem::take(&mut self.open) {
-            let headline = &saved.incident.headline;
-            let is_kept_apart = release == Release::V0_2
-                && headline.pattern == Pattern::Outage
-                && !headline.scope.has_waves();
-            match headline.scope {
-                _ if !release.knows(headline.kind) => self.later.push(saved),
-                IncidentScope::Job(_) if is_kept_apart => self.jobs.push(saved.incident),
-                IncidentScope::Mesh(_) if is_kept_apart => self.mesh.push(saved.incident),
-                _ => self.open.push(saved),
-            }
-        }
-        self
-    }
-
     /// Returns the open incidents, and what is known of hosts.
     pub(super) fn restore(self) -> (Vec<OpenIncident>, SavedHosts) {
-        let migrated = self.jobs.into_iter().chain(self.mesh).map(migrate);
+        let migrated = self.jobs.into_iter().chain(self.mesh).map(compat::migrate);
         let all = self.open.into_iter().chain(self.later).chain(migrated);
         let known = all.filter(|saved| saved.incident.headline.is_known());
         let open = known.map(|mut saved| {
@@ -182,21 +126,5 @@ impl SavedIncidents {
             .hosts
             .unwrap_or_else(|| SavedHosts::of_unanswered(&self.unanswered));
         (open, hosts)
-    }
-}
-
-fn migrate(incident: Incident) -> SavedIncident {
-    let key = match &incident.headline.scope {
-        IncidentScope::Job(id) => findings::key(incident.headline.kind, id),
-        _ => paths::KEY,
-    };
-    let (affected, recovering) = [key].into_iter().partition(|_| incident.affected > 0);
-    SavedIncident {
-        incident,
-        affected,
-        recovering,
-        well_since: BTreeMap::new(),
-        services: BTreeMap::new(),
-        groups: BTreeSet::new(),
     }
 }

@@ -10,14 +10,11 @@ use probe_common::index::TargetIndex;
 use crate::{
     Headline, HostCondition, IncidentKind, SharedMembers,
     tracker::{
+        compat::ELASTIC_HOSTS,
         due::{facts::Facts, waiting::Need},
         values::{MemberId, OpenIncident, sort},
     },
 };
-
-/// Stands for the hosts of elastic groups among the shared members. Release 0.5.0 drops those
-/// hosts, and would end their page with the others. It keeps this key as a host that it lacks.
-pub const ELASTIC_HOSTS: u64 = 1;
 
 /// The unwell and the unjudged hosts by their addresses, which is seldom needed.
 pub type ByAddress = OnceCell<HashMap<IpAddr, Vec<TargetIndex>>>;

@@ -8,6 +8,7 @@ use super::{Placement, draft, scopes};
 use crate::{
     Headline, IncidentScope, Pattern, Rule, text,
     tracker::{
+        compat,
         due::{facts::Facts, standing::Standing, waiting::Need},
         values::{Decision, OpenIncident, sort},
     },
@@ -32,14 +33,14 @@ pub fn place(facts: &Facts<'_>, mut part: Decision, whole: &Decision) -> (Placem
     let mut draft = draft::headline(facts, &part);
     let cause = draft.service.take().unwrap_or_default();
     // Peers call these hosts unannounced until they have a ticket, which prevents an earlier
-    // adoption. Release 0.4.0 announces this ticket as a finding, without a pattern.
+    // adoption.
     let is_same_ticket = |offer: &Headline| {
         let is_covered = |&host: &TargetIndex| {
             facts.known.reaches(offer, host) && facts.known.has_labels(offer, host)
         };
         draft.pattern == Pattern::NeverAnswered
             && offer.severity == draft.severity
-            && (offer.rule == Rule::Immediate
+            && (compat::is_ticket_as_finding(offer)
                 || offer.rule == Rule::NeverAnswered && part.hosts.iter().all(is_covered))
             && offer.scope.unwatched_cause() == Some(&cause)
     };

@@ -14,6 +14,7 @@ use crate::{
     Headline, Incident, Milestone, Pattern,
     text::{self, Locale},
     tracker::{
+        compat,
         grouping::{Placement, limit},
         thresholds::{CATCH_UP, FOLLOWER_DELAY, MAX_NAMES, MAX_VERDICT_WAIT},
         values::{Changes, Clock, OpenIncident, Role, START, Step, Times},
@@ -90,9 +91,7 @@ impl Ledger {
 
     /// Sets how long this monitor leaves new incidents to others.
     pub fn take_role(&mut self, step: &Step<'_>) {
-        // Older releases keep the earlier twin. If monitors chose differently, both twins would
-        // end.
-        self.yields = step.role == Role::Follower && !step.view.has_older_peer();
+        self.yields = step.role == Role::Follower && compat::may_yield(step.view);
         if step.role == Role::Unable {
             (self.interrupted, self.watching) = (self.clock, self.clock);
             return;

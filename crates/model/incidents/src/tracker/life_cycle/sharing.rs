@@ -9,7 +9,7 @@ use crate::{
     shared::MAX_SHARED,
     tracker::{
         clocks::known::KnownHosts,
-        grouping::peers::ELASTIC_HOSTS,
+        compat::ELASTIC_HOSTS,
         values::{Member, MemberId, OpenIncident, SEVERAL_GROUPS, Status, Step},
     },
 };
@@ -46,7 +46,7 @@ impl PeerStatus {
 
     /// A host that `left_down` here may have left everywhere, so only its key proves a recovery.
     pub fn of(&self, member: &Member, left_down: bool) -> Option<Status> {
-        // Release 0.5.0 has saved it as a member. Now the hosts themselves join.
+        // The stand-in must not keep an incident open, because the hosts themselves join.
         if member.key == ELASTIC_HOSTS {
             return Some(Status::Well);
         }

@@ -1,5 +1,7 @@
 //! What the next run needs to know about hosts. Add fields with a default, and rename none.
 
+mod compat;
+
 use std::{collections::BTreeMap, sync::Arc};
 
 use heartprobe_fleet::{Fleet, Group};
@@ -23,7 +25,7 @@ use crate::{
             Inventory,
             records::{HostRecord, Records},
         },
-        values::{Clock, Downtime, History, Past, START, sort},
+        values::{Clock, Downtime, History, sort},
     },
 };
 
@@ -35,7 +37,7 @@ pub struct SavedHosts {
     group_memories: BTreeMap<String, GroupMemory>,
     elastic_groups: ElasticGroups,
     moves: BTreeMap<u64, u64>,
-    /// An older release drops this field, which shows that the register's file is outdated.
+    /// Whether the run that saved this also updated the register's file, see [`compat`].
     pub has_register: bool,
     #[serde(skip)]
     pub register: Option<Register>,
@@ -173,42 +175,15 @@ impl SavedHosts {
         }
     }
 
-    pub fn restore(self) -> (Inventory, Due) {
+    pub fn restore(mut self) -> (Inventory, Due) {
+        self.forget_emptied_groups();
         let records = Records(self.departed.iter().collect());
         let mut groups = Groups::default();
         (groups.times, groups.memories) = (self.groups.none_up, self.group_memories);
         groups.elastic = self.elastic_groups;
-        if !self.has_register {
-            // Older releases also list the groups that were emptied long ago, which must not page
-            // now.
-            groups.times.retain(|_, time| time.since().is_some());
-        }
         (
             Inventory::restore(self.register, records, self.moves),
             Due::restore(self.groups.backoffs, groups),
         )
-    }
-
-    /// Converts the keys of hosts that have never answered, which is all that 0.3.0 saves.
-    pub fn of_unanswered(keys: &[u64]) -> Self {
-        let mut record = HostRecord::default();
-        (record.history.past, record.history.boot) = (Past::NeverAnswered, START);
-        Self {
-            departed: keys.iter().map(|&key| (key, record.clone())).collect(),
-            ..Self::default()
-        }
-    }
-
-    /// Returns whether a host is saved as one that is not known to have answered.
-    pub fn lacks_answer(&self, key: u64) -> bool {
-        self.departed.records.iter().any(|(departed_key, record)| {
-            *departed_key == key && record.history.past != Past::Answered
-        })
-    }
-
-    pub fn unanswered(&self) -> Vec<u64> {
-        let all = self.departed.records.iter();
-        let stale = all.filter(|(_, record)| record.history.past == Past::NeverAnswered);
-        stale.map(|&(key, _)| key).collect()
     }
 }

@@ -7,7 +7,7 @@ use heartprobe_fleet::{Fleet, Target};
 use probe_common::index::TargetIndex;
 
 use super::step::{Clock, START};
-use crate::{Headline, Incident};
+use crate::{Headline, Incident, tracker::compat};
 
 /// How many references it keeps.
 pub const REFERENCES: usize = 10;
@@ -164,10 +164,7 @@ impl OpenIncident {
             uneven_since: None,
             checks_due: START,
             unexplained_since: None,
-            // Release 0.2.0 did not record it, and its past growth must not page now.
-            paged: Some(headline.count)
-                .filter(|&count| count > 0)
-                .unwrap_or(incident.peak),
+            paged: compat::paged_hosts(&incident),
             weight: headline
                 .scope
                 .path()
