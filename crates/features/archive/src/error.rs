@@ -121,10 +121,3 @@ pub(crate) enum UrlError {
     #[error("the URL has another number of {0} than of hosts; give one for each host")]
     Count(&'static str),
 }
-
-impl UrlError {
-    /// Returns whether the monitor starts all the same, as 0.3.0 does with such a URL.
-    pub(crate) fn stops_only_the_archive(&self) -> bool {
-        matches!(self, Self::Count(_) | Self::NeedsTls(CHANNEL_BINDING))
-    }
-}

@@ -10,6 +10,7 @@ mod api;
 mod archiver;
 mod board;
 mod claim;
+mod compat;
 mod config;
 mod database;
 mod error;

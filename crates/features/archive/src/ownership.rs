@@ -21,7 +21,7 @@ const BEATS_OF_A_RIVAL: u32 = 2;
 #[derive(Clone, Debug, Default, Deserialize)]
 pub(crate) struct ClusterRow {
     pub name: String,
-    /// `None`: only version 0.3.0 has written it.
+    /// `None` until a monitor with an identity has written the row.
     pub identity: Option<String>,
     pub seen: u64,
     pub archived: Option<u64>,

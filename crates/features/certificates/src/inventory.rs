@@ -15,6 +15,8 @@ use heartprobe_time::Moment;
 use heartprobe_verdicts::connection::{Certificate, ChainOwner};
 use probe_common::index::TargetIndex;
 
+use crate::compat::lacks_lifetime;
+
 /// For how many intervals a target must show a later certificate before the earlier one counts as replaced.
 const RENEWAL_INTERVALS: u32 = 12;
 
@@ -30,8 +32,7 @@ const MAX_RENEWAL: Duration = Duration::from_hours(1);
 const MAX_WAIT: Duration = Duration::from_secs(30);
 const CLUSTER_WAIT: Duration = Duration::from_secs(3);
 
-/// Returns the key under which one chain of a target is watched, like a target of its own. Version
-/// 0.3.0 finds no target for the key of the redirects, and ignores it.
+/// Returns the key under which one chain of a target is watched, like a target of its own.
 pub const fn chain_key(target: u64, owner: ChainOwner) -> u64 {
     match owner {
         ChainOwner::Site => target,
@@ -131,11 +132,6 @@ impl Entry {
 /// Orders certificates by their expiry, in the same way on all monitors. The absence of one comes last.
 fn rank(certificate: Option<&Certificate>) -> (u64, u64) {
     certificate.map_or((u64::MAX, 0), |one| (one.expiry, one.fingerprint))
-}
-
-/// Returns whether version 0.3.0 has saved or sent a certificate. A complete copy is preferred.
-const fn lacks_lifetime(certificate: &Certificate) -> bool {
-    certificate.lifetime.is_none()
 }
 
 impl Inventory {

@@ -7,6 +7,7 @@
 
 mod api;
 mod board;
+mod compat;
 mod findings;
 mod inventory;
 mod settings;

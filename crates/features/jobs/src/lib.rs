@@ -8,13 +8,13 @@
 
 pub mod api;
 mod board;
+mod compat;
 mod config;
 mod coverage;
 mod excuse;
 mod feature;
 mod findings;
 mod job;
-mod legacy;
 mod listener;
 mod maintenance;
 mod record;

@@ -24,7 +24,7 @@ use probe_common::{beat::BeatFate, siphash::identity};
 use serde::{Deserialize, Serialize};
 
 use self::{output::RunOutput, requests::Refusal};
-use crate::{JobSchedule, WallClock, wall_clock::SET};
+use crate::{JobSchedule, WallClock, compat, wall_clock::SET};
 
 /// How many runs are kept.
 const KEPT: usize = 20;
@@ -193,7 +193,7 @@ impl JobRecord {
     /// Follows a schedule. A new rhythm counts from `now`.
     pub fn expect(&mut self, schedule: &JobSchedule, now: u64) {
         let rhythm = schedule.rhythm.to_string();
-        if self.rhythm != rhythm && !crate::legacy::is_same_rhythm(&self.rhythm, &rhythm) {
+        if self.rhythm != rhythm && !compat::is_same_rhythm(&self.rhythm, &rhythm) {
             (self.since, self.stepped) = (now, None);
         }
         self.rhythm = rhythm;
@@ -296,8 +296,7 @@ impl JobRecord {
         if now >= SET && self.newest().saturating_sub(now) > CLOCK_ERROR.as_millis() as u64 {
             *self = self.shifted(now.checked_signed_diff(self.newest()).unwrap_or(i64::MIN));
         }
-        // Version 0.2.0 left it in the future when the clock was set back.
-        self.dropped = self.dropped.min(self.newest());
+        self.dropped = compat::dropped_until(self.dropped, self.newest());
         now.max(self.newest().saturating_add(1))
     }
 

@@ -7,12 +7,12 @@ use std::{
 };
 
 use heartprobe_history::add_copied_incidents;
-use heartprobe_incident_types::{Incident, Release};
-use heartprobe_live::incidents::{IncidentBoard, RECENT, archive, report::IncidentReport};
+use heartprobe_incident_types::Incident;
+use heartprobe_live::incidents::{IncidentBoard, RECENT, archive};
 use heartprobe_os::{clock, threads};
 
 use super::{history::LocalHistory, writer::Writer};
-use crate::{database::json, error::ArchiveError};
+use crate::{compat::stored_report, database::json, error::ArchiveError};
 
 /// How many incidents one statement writes.
 const BATCH: usize = 500;
@@ -35,14 +35,6 @@ const END_OTHERS: &str = "
     UPDATE heartprobe_data.incidents SET ended = now(), report = report || jsonb_build_object('affected', 0,
         'ended', heartprobe_data.rfc3339(now()), 'until', coalesce(report ->> 'until', heartprobe_data.rfc3339(now())))
     WHERE cluster = $1 AND ended IS NULL AND NOT $2::jsonb ? id";
-
-/// Monitors of 0.3.0 hand this report unchanged to commands that fail on a newer kind.
-fn stored_report(incident: &Incident) -> IncidentReport {
-    IncidentReport {
-        kind: Release::V0_3.stand_in(incident.headline.kind),
-        ..incident.into()
-    }
-}
 
 /// What this connection has written.
 pub(super) struct IncidentUpload {

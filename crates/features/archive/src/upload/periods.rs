@@ -24,7 +24,7 @@ pub(crate) const fn midnight(time: u64) -> u64 {
 #[derive(Debug, Deserialize)]
 pub(super) struct StoredPeriod {
     since: u64,
-    /// How much of it was recorded. Version 0.3.0 does not store that.
+    /// How much of it was recorded. `None` if its writer has not stored that.
     recorded: Option<u64>,
     /// The recorded fraction of its hosts' time, from 0 to 1.
     fraction: f64,

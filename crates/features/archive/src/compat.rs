@@ -1,0 +1,23 @@
+//! What the archive does for release 0.3.0, whose monitors may share the database.
+//!
+//! That release leaves two columns null: `identity` of a cluster, and `recorded_ms` of the sums.
+
+use heartprobe_incident_types::{Incident, Release};
+use heartprobe_live::incidents::report::IncidentReport;
+
+use crate::error::{CHANNEL_BINDING, UrlError};
+
+impl UrlError {
+    /// Returns whether the monitor starts all the same, as 0.3.0 does with such a URL.
+    pub(crate) fn stops_only_the_archive(&self) -> bool {
+        matches!(self, Self::Count(_) | Self::NeedsTls(CHANNEL_BINDING))
+    }
+}
+
+/// Monitors of 0.3.0 hand this report unchanged to commands that fail on a newer kind.
+pub(crate) fn stored_report(incident: &Incident) -> IncidentReport {
+    IncidentReport {
+        kind: Release::V0_3.stand_in(incident.headline.kind),
+        ..incident.into()
+    }
+}
