@@ -24,7 +24,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 use tokio_rustls::rustls::{self, CertificateError};
 
-use super::too_old::TooOld;
+use super::compat::TooOld;
 
 /// The monitor that is asked if nobody names another.
 pub const DEFAULT_URL: &str = "http://127.0.0.1:9862";

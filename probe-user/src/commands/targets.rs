@@ -16,7 +16,7 @@ use hyper::{Method, body::Bytes};
 
 use super::{
     api::{ApiArgs, ApiClient, query, read},
-    too_old::TooOld,
+    compat::TooOld,
     words,
 };
 

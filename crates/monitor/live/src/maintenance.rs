@@ -6,6 +6,7 @@
 //! ends a window with a wider selector only if that window covers no other host.
 
 mod clock_steps;
+mod compat;
 mod hosts;
 mod list;
 mod window;

@@ -19,6 +19,7 @@ use heartprobe_web::api::cluster::{
 use tokio::sync::{oneshot, watch};
 
 use super::publisher::PublisherMessage;
+use crate::compat;
 
 /// A cluster as this monitor sees it.
 pub struct ClusterView {
@@ -99,12 +100,9 @@ impl ClusterView {
             .collect()
     }
 
-    /// Returns whether a monitor of release 0.4.0 or earlier is heard.
+    /// See [`compat::has_older_peer`].
     pub fn has_older_peer(&self) -> bool {
-        let members = self.members.borrow();
-        members
-            .iter()
-            .any(|member| member.is_heard() && !member.confirms_up)
+        compat::has_older_peer(&self.members.borrow())
     }
 
     /// Returns this monitor's part in naming incidents.

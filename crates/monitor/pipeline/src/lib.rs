@@ -6,6 +6,7 @@
 
 mod cluster;
 mod cluster_verdicts;
+mod compat;
 mod driver;
 mod engines;
 mod incidents;

@@ -6,6 +6,7 @@
 pub mod api;
 mod badge;
 mod coding;
+mod compat;
 mod links;
 pub mod page;
 mod representation;

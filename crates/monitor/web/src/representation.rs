@@ -1,7 +1,5 @@
 //! Answers as they are sent: compressed for clients that accept it, and not again to those that have them already.
 
-mod old_commands;
-
 use std::{
     hash::{DefaultHasher, Hash, Hasher},
     io::{self, Write},
@@ -20,6 +18,7 @@ use heartprobe_http::problem::Problem;
 use serde::Serialize;
 
 use super::coding::Coding;
+use crate::compat;
 
 /// Smaller answers fit into one packet anyway, bytes.
 const WORTH_COMPRESSION: usize = 1_400;
@@ -100,7 +99,7 @@ pub async fn represent(request: Request, next: Next) -> Response {
     let (head, body) = answer.into_parts();
     match to_bytes(body, usize::MAX).await {
         Ok(content) => {
-            let content = old_commands::adapt(&headers, &content).unwrap_or(content);
+            let content = compat::adapt(&headers, &content).unwrap_or(content);
             Representation::new(head.headers, content).answer(&headers)
         }
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),

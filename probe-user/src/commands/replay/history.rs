@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use super::{Outages, events, maintenance};
 use crate::commands::{
     api::{ApiClient, query},
-    too_old::TooOld,
+    compat::TooOld,
 };
 
 pub(super) async fn read(

@@ -1,5 +1,7 @@
 //! What the view asks the monitor, once a second.
 
+mod compat;
+
 use std::time::{Duration, Instant, SystemTime};
 
 use heartprobe_fleet::TargetId;
@@ -18,10 +20,7 @@ use tokio::{
     time::sleep,
 };
 
-use crate::commands::{
-    api::{ApiClient, LastAnswer, query},
-    too_old::TooOld,
-};
+use crate::commands::api::{ApiClient, LastAnswer, query};
 
 /// Time between an answer and the next question. A slow monitor gets more: as long as it needed.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -181,7 +180,7 @@ async fn ask(
     let (summary, states, mut targets, mut delays, opened, events) = tokio::try_join!(
         api.get_again("summary", &mut last.summary),
         api.get_again("states?behind=true&paging=true", &mut last.states),
-        list(api, wanted),
+        compat::list(api, wanted),
         delays,
         opened,
         last.events.read(api, filters)
@@ -220,20 +219,6 @@ fn take_outliers(delays: &mut DelayReport) -> Vec<TargetSummary> {
         .retain(|slow| hosts.iter().all(|lossy| lossy.id != slow.id));
     hosts.append(&mut delays.slowest);
     hosts
-}
-
-/// Asks for the list of targets, and again without whatever an older monitor lacks.
-async fn list(api: &ApiClient, wanted: &TopQuery) -> anyhow::Result<TargetPage> {
-    let (mut trouble, mut pings) = (TROUBLE, Some(PINGS));
-    loop {
-        match api.get(&targets(wanted, trouble, pings)).await {
-            Err(error) if pings.is_some() && TooOld::lacks(&error, "sparkline") => pings = None,
-            Err(error) if trouble == TROUBLE && TooOld::lacks(&error, "lossy") => {
-                trouble = TROUBLE.trim_end_matches(",lossy");
-            }
-            page => return page,
-        }
-    }
 }
 
 /// Returns where the list of targets is.

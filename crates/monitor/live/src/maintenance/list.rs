@@ -10,7 +10,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use super::{MaintenanceWindow, window::PLANNED};
+use super::{MaintenanceWindow, compat};
 
 /// The most hosts of one part. Each takes up to 21 bytes of a message, which holds 64 KiB.
 const PART_SIZE: usize = 2_000;
@@ -46,7 +46,7 @@ impl HostList {
         let parts = self.keys.chunks(PART_SIZE).enumerate();
         let window = |(number, keys): (usize, &[u64])| MaintenanceWindow {
             id: format!("{id}@{number}"),
-            labels: [(PLANNED.0.to_owned(), PLANNED.1.to_owned())].into(),
+            labels: compat::planned_labels(),
             reason: reason.to_owned(),
             since,
             until: until.unwrap_or_else(MaintenanceWindow::never),

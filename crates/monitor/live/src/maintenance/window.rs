@@ -10,11 +10,7 @@ use heartprobe_fleet::{TargetSearch, TargetSet, matchers::LabelMatchers};
 use heartprobe_time::{calendar, calendar::Recurrence};
 use serde::{Deserialize, Serialize};
 
-use super::HostList;
-
-/// The only label of a window with a [`Plan`] or a [`HostList`]. Older versions ignore these, and no target has this label, so they
-/// silence no host.
-pub(super) const PLANNED: (&str, &str) = ("__planned__", "needs a newer monitor");
+use super::{HostList, compat};
 
 /// The last second that RFC 3339 can express: the end of a window that recurs for ever.
 pub const LAST_SECOND: u64 = 253_402_300_799;
@@ -73,7 +69,7 @@ pub struct Repeat {
 struct WrittenRepeat {
     cron: String,
     time_zone: Option<String>,
-    /// A zone without a name. Version 0.2.0 would refuse the whole window if this were in `time_zone`.
+    /// A zone without a name. See [`compat::zone_fields`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     zone_rule: Option<String>,
     seconds: u32,
@@ -81,11 +77,11 @@ struct WrittenRepeat {
 
 impl From<Repeat> for WrittenRepeat {
     fn from(Repeat { cron, duration }: Repeat) -> Self {
+        let (time_zone, zone_rule) = compat::zone_fields(cron.zone());
         Self {
             cron: cron.expression().to_owned(),
-            time_zone: cron.zone().iana_name().map(str::to_owned),
-            zone_rule: calendar::zone_text(cron.zone())
-                .filter(|_| cron.zone().iana_name().is_none()),
+            time_zone,
+            zone_rule,
             seconds: duration.as_secs() as u32,
         }
     }
@@ -121,7 +117,7 @@ impl MaintenanceWindow {
     ) -> Self {
         Self {
             id,
-            labels: [(PLANNED.0.to_owned(), PLANNED.1.to_owned())].into(),
+            labels: compat::planned_labels(),
             reason,
             since,
             until: until.unwrap_or_else(Self::never),
@@ -136,13 +132,8 @@ impl MaintenanceWindow {
         UNIX_EPOCH + Duration::from_secs(LAST_SECOND)
     }
 
-    /// Returns whether an older monitor has passed it on without its plan or its list.
-    pub(super) fn has_lost_its_hosts(&self) -> bool {
-        self.hosts().is_none() && self.labels.contains_key(PLANNED.0)
-    }
-
     /// Returns its targets for people, unless its labels name them.
-    fn hosts(&self) -> Option<&str> {
+    pub(super) fn hosts(&self) -> Option<&str> {
         let listed = self.list.as_ref().map(|list| &*list.hosts);
         listed.or_else(|| Some(&self.plan.as_ref()?.hosts))
     }

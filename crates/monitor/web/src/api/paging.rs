@@ -25,8 +25,7 @@ pub struct PagingReport {
     pub opened: Option<String>,
     /// The severity with which the host is announced; `null` if that is not known yet.
     pub severity: Option<Severity>,
-    /// What has become of each rule's message about the incident, the worst first. Releases up to
-    /// 0.4.0 do not send this field.
+    /// What has become of each rule's message about the incident, the worst first.
     #[serde(default)]
     pub deliveries: Vec<Delivery>,
 }

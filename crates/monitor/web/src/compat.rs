@@ -1,4 +1,7 @@
 //! Answers for the commands of 0.2.0 and 0.3.0, which fail on a kind of incident that is new to them.
+//!
+//! In the other direction, commands read the answers of older monitors by a default for each later
+//! field. For example, releases up to 0.4.0 send no `deliveries`.
 
 use axum::{
     body::Bytes,
@@ -8,7 +11,7 @@ use heartprobe_incident_types::{IncidentKind, Release};
 use serde_json::Value;
 
 /// Returns the answer for the sender of a request; `None` if the sender can read it unchanged.
-pub(super) fn adapt(request: &HeaderMap, answer: &[u8]) -> Option<Bytes> {
+pub(crate) fn adapt(request: &HeaderMap, answer: &[u8]) -> Option<Bytes> {
     let release = match request.get(header::USER_AGENT)?.as_bytes() {
         b"heartprobe/0.2.0" => Release::V0_2,
         b"heartprobe/0.3.0" => Release::V0_3,

@@ -1,0 +1,20 @@
+//! Asks older monitors.
+
+use heartprobe_web::api::targets::TargetPage;
+
+use super::{PINGS, TROUBLE, TopQuery, targets};
+use crate::commands::{api::ApiClient, compat::TooOld};
+
+/// Asks for the list of targets, and again without whatever an older monitor lacks.
+pub(super) async fn list(api: &ApiClient, wanted: &TopQuery) -> anyhow::Result<TargetPage> {
+    let (mut trouble, mut pings) = (TROUBLE, Some(PINGS));
+    loop {
+        match api.get(&targets(wanted, trouble, pings)).await {
+            Err(error) if pings.is_some() && TooOld::lacks(&error, "sparkline") => pings = None,
+            Err(error) if trouble == TROUBLE && TooOld::lacks(&error, "lossy") => {
+                trouble = TROUBLE.trim_end_matches(",lossy");
+            }
+            page => return page,
+        }
+    }
+}
