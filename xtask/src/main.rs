@@ -5,6 +5,7 @@
 mod apt;
 mod architecture;
 mod bench;
+mod compat;
 mod dashboards;
 #[path = "../../probe-ebpf/digest.rs"]
 mod digest;

@@ -6,22 +6,12 @@ use anyhow::{Context as _, Result};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use crate::compat::DELETED_RULES;
+
 const FILE: &str = "deploy/prometheus/heartprobe.rules.yml";
 
 /// How often Grafana evaluates rules that do not ask for another interval: a multiple of its scheduler's 10 s.
 const INTERVAL: &str = "20s";
-
-/// Rules of earlier releases. Grafana keeps a provisioned rule until a file deletes it.
-const DELETED: [&str; 8] = [
-    "HeartprobeFleetDown",
-    "HeartprobeGroupDegraded",
-    "HeartprobeGroupDown",
-    "HeartprobeGroupFlapping",
-    "HeartprobeGroupImpaired",
-    "HeartprobeMassFailure",
-    "HeartprobeMonitorsDisagree",
-    "HeartprobeTargetCritical",
-];
 
 /// The only alert that pages when its query fails.
 const ABSENT: &str = "HeartprobeMonitorAbsent";
@@ -98,7 +88,7 @@ struct Alert {
 pub fn for_grafana(root: &Path) -> Result<Value> {
     let text = fs::read_to_string(root.join(FILE)).with_context(|| format!("read {FILE}"))?;
     let mut file = convert(&text).with_context(|| format!("convert {FILE}"))?;
-    file["deleteRules"] = DELETED
+    file["deleteRules"] = DELETED_RULES
         .map(|name| json!({"orgId": 1, "uid": name.to_lowercase()}))
         .into();
     Ok(file)

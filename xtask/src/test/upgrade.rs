@@ -9,25 +9,7 @@ use std::{
 use anyhow::{Context as _, Result};
 
 use super::steps::{StepResult, TestRun};
-use crate::process;
-
-/// The commit of 0.8.0.
-const PREVIOUS_RELEASE: &str = "013ae2011f996ba9d06b4f97b78627796642b970";
-
-/// The commit of 0.7.0, whose alert rules must keep working.
-const RELEASE_0_7_0: &str = "520dc0f01fda13c099ca087329a4df33dd86e367";
-
-/// The commit of 0.6.0, whose alert rules must keep working.
-const RELEASE_0_6_0: &str = "b2a52771736df1c78173dd69d2c80749bc19ae5a";
-
-/// The commit of 0.5.0, whose alert rules must keep working.
-const RELEASE_0_5_0: &str = "5eeeb8ec96bf8f017e393333b57970f21d1a6810";
-
-/// The commit of 0.4.0, whose alert rules must keep working.
-const RELEASE_0_4_0: &str = "46748ecfb34fd8ff634bb97d69f385bfe56284b1";
-
-/// The commit of 0.3.0, whose alert rules know no `unwatched` incidents.
-const RELEASE_0_3_0: &str = "a865505512fe1db0fa2796db0bf5d7076207384f";
+use crate::{compat::RELEASES, process};
 
 /// The variable with the commit or tag of another release.
 const OTHER_RELEASE: &str = "HEARTPROBE_TEST_RELEASE";
@@ -38,7 +20,8 @@ impl TestRun<'_> {
             return self.cannot("network namespaces need root");
         }
         let asked = env::var(OTHER_RELEASE).ok();
-        let release = asked.as_deref().unwrap_or(PREVIOUS_RELEASE);
+        let [(_, previous), earlier @ ..] = RELEASES;
+        let release = asked.as_deref().unwrap_or(previous);
         let mut find = Command::new("git");
         find.current_dir(self.root).args([
             "rev-parse",
@@ -60,14 +43,11 @@ impl TestRun<'_> {
             fs::remove_dir_all(work)?;
         }
         process::run(self.cargo()?.args(super::BUILD_E2E.split(' ')))?;
-        let rules = [
-            export_rules(self.root, &commit)?,
-            export_rules(self.root, RELEASE_0_7_0)?,
-            export_rules(self.root, RELEASE_0_6_0)?,
-            export_rules(self.root, RELEASE_0_5_0)?,
-            export_rules(self.root, RELEASE_0_4_0)?,
-            export_rules(self.root, RELEASE_0_3_0)?,
-        ];
+        let mut rules = vec![export_rules(self.root, &commit)?];
+        for (version, commit) in earlier {
+            let file = export_rules(self.root, commit);
+            rules.push(file.with_context(|| format!("export the rules of {version}"))?);
+        }
         let mut test = self.cargo()?;
         test.args(["test", "--workspace", "--locked", "--test", "e2e"])
             .args(["--", "--ignored", "--nocapture", "rolling_upgrade::"])
