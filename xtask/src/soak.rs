@@ -7,7 +7,10 @@ use std::{
 
 use anyhow::{Context as _, Result, bail};
 
-use crate::{process, test};
+use crate::{
+    process,
+    test::{isolation::isolate, programs::BUILD_E2E},
+};
 
 /// How much is done.
 #[derive(clap::Args)]
@@ -35,7 +38,7 @@ impl SoakOptions {
 /// Builds as the tests do, so that their build is reused, and runs the soak.
 pub fn run(root: &Path, options: &SoakOptions) -> Result<()> {
     let mut build = process::cargo();
-    build.args(test::BUILD_E2E.split(' '));
+    build.args(BUILD_E2E.split(' '));
     process::run(build.current_dir(root))?;
     run_built(&root.join("target/debug/heartprobe"), options)
 }
@@ -47,7 +50,7 @@ pub fn run_built(daemon: &Path, options: &SoakOptions) -> Result<()> {
         seed,
         hosts,
     } = options;
-    let mut soak = test::isolate(&mut Command::new("unshare"))
+    let mut soak = isolate(&mut Command::new("unshare"))
         // However the soak ends, the kernel removes all that is in its namespaces.
         .args(["--mount", "--pid", "--fork", "--kill-child", "--mount-proc"])
         .arg(daemon.with_file_name("heartprobe-soak"))

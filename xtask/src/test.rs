@@ -3,7 +3,7 @@
 
 mod case;
 mod features;
-mod isolation;
+pub mod isolation;
 mod lint;
 pub mod programs;
 mod public_copy;
@@ -20,8 +20,9 @@ use std::{panic::resume_unwind, path::Path, thread};
 use anyhow::{Result, ensure};
 use clap::ValueEnum;
 
-pub use self::{isolation::isolate, programs::BUILD_E2E};
 use self::{
+    isolation::isolate,
+    programs::BUILD_E2E,
     steps::{StepResult, TestRun},
     suites::RAW_ENGINES,
 };

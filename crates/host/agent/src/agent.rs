@@ -37,7 +37,7 @@ use tokio::{
 use self::{
     metrics::Metrics,
     monitor::MonitorLink,
-    restart::RunningRestarts,
+    restart::running::RunningRestarts,
     schedule::CheckReport,
     service::{REPORTS, ServiceWatch},
 };

@@ -1,12 +1,11 @@
 //! Restarts failing services. The logic that decides when takes the time as an argument.
 
-mod running;
+pub(super) mod running;
 
 use std::{collections::VecDeque, time::Duration};
 
 use tokio::time::Instant;
 
-pub(super) use self::running::RunningRestarts;
 use crate::checks::CommandCheck;
 
 /// The time in which restarts are counted.
