@@ -18,6 +18,7 @@
 
 pub mod announcements;
 pub mod awaited;
+mod compat;
 pub mod conditions;
 pub mod coverage;
 pub mod drain;

@@ -1,10 +1,10 @@
 //! What is to be done for each target: retried until it succeeds or is refused, and in order for each target. Pure.
 
+mod compat;
 mod continued;
 pub mod delivery;
 pub mod event;
 pub mod pace;
-pub mod peer_releases;
 mod scheduled;
 pub mod shared_orders;
 pub mod storage;

@@ -64,7 +64,7 @@ fn state_of_start(orders: &TargetOrders) -> DeliveryState {
         .waiting
         .iter()
         .filter_map(|one| one.incident.as_ref());
-    // Commands, and the orders of older releases, name no receiver.
+    // Not all orders name a receiver. Those of commands never do.
     let is_accepted = orders
         .accepted_by
         .map_or_else(|| queued.all(|notice| notice.update), ReceiverId::is_real);

@@ -10,7 +10,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use heartprobe_incidents::{Incident, IncidentKind, Severity};
+use heartprobe_incidents::{IncidentKind, Severity};
 use heartprobe_live::{
     incidents::{Incidents, report::IncidentReport},
     snapshot::Live,
@@ -19,6 +19,7 @@ use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::State;
 
 use super::{
+    compat::next_report,
     handover::Handovers,
     incident_orders::{UNKNOWN, subject},
 };
@@ -103,17 +104,6 @@ pub fn add_tried(event: &mut ActionEvent, live: &Live) {
     {
         ActionBoard::of(live).add_tried_to_page(&mut notice.report, incident, &live.incidents);
         event.cause.clone_from(&notice.report.summary);
-    }
-}
-
-/// Describes an incident for its next message. Releases up to 0.3.0 sent no wave. A later message
-/// must not add one, because Alertmanager would take it for another alert.
-fn next_report(incident: &Incident, orders: &Orders) -> IncidentReport {
-    let newest = orders.newest(&subject(&incident.headline.id));
-    let told = newest.and_then(|event| event.incident.as_ref());
-    IncidentReport {
-        wave: told.map_or(incident.headline.wave, |told| told.report.wave),
-        ..incident.into()
     }
 }
 
@@ -277,6 +267,7 @@ impl Notices {
 
 #[cfg(test)]
 mod tests {
+    use heartprobe_incidents::Incident;
     use heartprobe_live::{incidents::IncidentBoard, testing::incident};
 
     use super::*;

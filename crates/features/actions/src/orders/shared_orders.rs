@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use heartprobe_incidents::{IncidentKind, Release};
+use heartprobe_incidents::IncidentKind;
 use heartprobe_live::events::Subject;
 use heartprobe_os::{clock, random};
 use heartprobe_time::Moment;
@@ -15,9 +15,9 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
 use crate::orders::{
+    compat::peer_releases::PeerReleases,
     continued::ContinuedIncidents,
     event::{ActionEvent, ActionPhase},
-    peer_releases::PeerReleases,
 };
 
 /// The maximum number of finished entries that are kept. They stop a monitor that was away from bringing back old orders.
@@ -116,12 +116,7 @@ impl TargetOrders {
         self.newest.is_final()
     }
 
-    /// Returns whether an older release can parse these orders.
-    pub fn is_readable_by(&self, release: Release) -> bool {
-        self.kind().is_none_or(|kind| release.knows(kind))
-    }
-
-    fn kind(&self) -> Option<IncidentKind> {
+    pub(super) fn kind(&self) -> Option<IncidentKind> {
         Some(self.newest.incident.as_ref()?.report.kind)
     }
 

@@ -21,7 +21,10 @@ use heartprobe_storage::{
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
-use crate::{ActionRule, orders::shared_orders::TargetOrders};
+use crate::{
+    ActionRule,
+    orders::{compat::later, shared_orders::TargetOrders},
+};
 
 /// The modification times of these two files record the hold. The newer file wins.
 const HELD: &str = "held";
@@ -339,11 +342,6 @@ fn decided(folder: &Path) -> Hold {
     };
     let last = decision(HELD, true).max(decision(RESUMED, false));
     last.unwrap_or_default()
-}
-
-/// Returns the name of the file for orders that an older release could not parse.
-fn later(name: &str) -> Arc<str> {
-    format!("{name}.later").into()
 }
 
 fn file(folder: &Path, name: &str) -> PathBuf {

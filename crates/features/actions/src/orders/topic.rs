@@ -1,37 +1,21 @@
 //! How monitors tell each other what the leader's actions have done: by messages of the byte 253 and JSON.
-//!
-//! Releases up to 0.3.0 close the stream if such a message has a kind of incident that they do not
-//! know. Those orders travel as a [carried](carry) field, which these releases ignore.
 
 use futures_util::future::BoxFuture;
 use heartprobe_cluster::{
     Membership, SILENCE,
     ballot::Ballot,
     json_message,
-    topic::{Announcer, Topic, TopicMessage, carry},
+    topic::{Announcer, Topic, TopicMessage},
 };
 use heartprobe_incidents::Release;
 use heartprobe_live::maintenance::Maintenance;
 use heartprobe_time::Moment;
-use serde::{Deserialize, Serialize, de::IgnoredAny};
 use tokio::sync::watch;
 
-use crate::orders::shared_orders::{SharedOrders, TargetOrders};
+use crate::orders::shared_orders::SharedOrders;
 
 /// The first byte of such a message. No ballot begins with it.
 const ORDERS: u8 = 0xfd;
-
-#[derive(Serialize)]
-struct Carried<'a> {
-    orders: &'a TargetOrders,
-}
-
-#[derive(Deserialize)]
-struct Heard {
-    orders: Option<TargetOrders>,
-    /// Monitors do not announce their version, but only 0.3.0 and later send this field.
-    page_url: Option<IgnoredAny>,
-}
 
 /// What one stream has been told.
 struct AnnouncedOrders<'a> {
@@ -49,16 +33,12 @@ impl Announcer for AnnouncedOrders<'_> {
     fn news(&mut self, maintenance: &Maintenance) -> Vec<Vec<u8>> {
         self.changes.mark_unchanged();
         let release = self.orders.peers.of(self.to);
-        let mut changes = Vec::new();
-        if (self.release, release) == (Release::V0_2, Release::V0_3) {
-            changes = self.orders.changes(&mut 0);
-            changes.retain(|change| !change.orders.is_readable_by(Release::V0_2));
-        }
+        let mut changes = self.orders.newly_readable(self.release, release);
         self.release = release;
         changes.extend(self.orders.changes(&mut self.sent));
         let messages = changes.iter().map(|change| match &*change.orders {
             orders if orders.is_readable_by(release) => json_message::encode(ORDERS, orders),
-            orders => carry(maintenance, &Carried { orders }),
+            orders => orders.as_carried(maintenance),
         });
         // Orders for a host with very many labels stay with their monitor.
         messages
@@ -90,26 +70,18 @@ impl Topic for SharedOrders {
     }
 
     fn open_stream(&self, from: usize) {
-        self.peers.set(from, Release::V0_2);
+        self.forget_release(from);
     }
 
     fn hear(&self, message: &TopicMessage<'_>) -> Result<bool, serde_json::Error> {
-        if let Some(Heard { orders, page_url }) = message.carried() {
-            if page_url.is_some() {
-                self.peers.set(message.from, Release::V0_3);
-            }
-            if let Some(orders) = orders {
-                self.merge(orders);
-            }
-        }
+        self.hear_carried(message);
         let heard = json_message::decode(ORDERS, message.bytes).transpose()?;
         Ok(heard.map(|heard| self.merge(heard)).is_some())
     }
 
     fn set_heard(&self, from: usize, until: Moment) {
         if until == Moment(0) {
-            // The monitor may return with an older release.
-            self.peers.set(from, Release::V0_2);
+            self.forget_release(from);
         }
         Self::set_heard(self, from, until);
     }
@@ -117,12 +89,15 @@ impl Topic for SharedOrders {
 
 #[cfg(test)]
 pub(crate) mod tests {
+    use heartprobe_cluster::topic::carry;
     use heartprobe_incidents::IncidentKind::{self, Certificate, Down, Unwatched};
     use heartprobe_live::testing::incident;
     use serde_json::json;
 
     use super::*;
-    use crate::{ActionPhase, decision::notices::incident_event};
+    use crate::{
+        ActionPhase, decision::notices::incident_event, orders::shared_orders::TargetOrders,
+    };
 
     /// Returns the orders of the rule `page` for an incident.
     pub fn orders(kind: IncidentKind) -> TargetOrders {
