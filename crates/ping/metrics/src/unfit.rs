@@ -1,5 +1,6 @@
 //! Whether the monitor itself can judge, and why not.
 
+mod compat;
 mod gauges;
 
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering::Relaxed};
@@ -108,7 +109,7 @@ impl FitnessMetrics {
 
     /// Notes whether a dead link hides any target of a prober. That alone leaves the monitor fit.
     pub fn set_hidden_targets(&self, prober: u8, has_any: bool) {
-        self.gauges.set_hidden_targets(prober, has_any);
+        self.gauges.partial.set_hidden_targets(prober, has_any);
     }
 
     /// Sets [`Unfit::Stalled`], which a prober that hangs could not do itself.

@@ -1,6 +1,6 @@
 //! Reads the check of a service.
 
-use std::{ops::RangeInclusive, path::Path, time::Duration};
+use std::{ops::RangeInclusive, time::Duration};
 
 use heartprobe_values::{address, address::AddressKind};
 use heartprobe_yaml::{Field, keys};
@@ -8,6 +8,8 @@ use heartprobe_yaml::{Field, keys};
 use crate::checks::{
     Check, CommandCheck, FileCheck, HttpCheck, PidFileCheck, ProcessCheck, SystemdCheck, TcpCheck,
 };
+
+use crate::compat::is_only_in_working_directory;
 
 /// Reads the value of the key that names a kind of check.
 type Reader = fn(&Field<'_>) -> Option<Check>;
@@ -88,10 +90,9 @@ pub(super) fn read_command(field: &Field<'_>) -> Option<CommandCheck> {
     let Some(program) = argv.first_mut().filter(|program| !program.is_empty()) else {
         return field.refuse("expected a program: [PROGRAM, ARGUMENTS..]");
     };
-    // A name without a slash is looked up in PATH. Up to 0.8.0, a path was relative to the working
-    // directory, so a program that exists only there is still found.
+    // A name without a slash is looked up in PATH.
     let beside = field.folder.join(&*program);
-    if program.contains('/') && (beside.exists() || !Path::new(program).exists()) {
+    if program.contains('/') && !is_only_in_working_directory(program, &beside) {
         *program = beside.to_string_lossy().into_owned();
     }
     Some(CommandCheck { argv })
