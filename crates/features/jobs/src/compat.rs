@@ -11,3 +11,9 @@ pub fn is_same_rhythm(stored: &str, rhythm: &str) -> bool {
 pub fn dropped_until(stored: u64, newest_run: u64) -> u64 {
     stored.min(newest_run)
 }
+
+/// Returns whether the writer of the file with all runs also clears the file with the recent ones.
+/// After a downgrade, 0.2.0 saves later runs without doing so. Only 0.2.0 saves no boot id.
+pub const fn clears_recent_runs(boot_id: Option<&str>) -> bool {
+    boot_id.is_some()
+}

@@ -31,6 +31,7 @@ use tokio::time::timeout;
 use crate::{
     JobRecord, ListeningCoverage,
     board::{JobBoard, REFRESH_INTERVAL, SavedJobs, SeenRecords},
+    compat,
 };
 
 const ALL: SavedFile = SavedFile {
@@ -68,7 +69,7 @@ const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Serialize, Deserialize)]
 struct Content<R> {
     format: u32,
-    /// The kernel's id of the boot, or empty. Version 0.2.0 has none.
+    /// The kernel's id of the boot, or empty. See [`compat::clears_recent_runs`] for `None`.
     #[serde(default)]
     boot_id: Option<String>,
     /// Whether the monitor wrote it when it stopped.
@@ -101,8 +102,8 @@ fn read_files(folder: &Path) -> Option<SavedJobs> {
         (!content.is_empty()).then(|| parse(&content)).transpose()
     });
     let mut all = all?;
-    // After a downgrade, 0.2.0 has saved later runs without clearing the second file.
-    if let Some(mut recent) = recent.flatten().filter(|_| all.boot_id.is_some()) {
+    let is_valid = compat::clears_recent_runs(all.boot_id.as_deref());
+    if let Some(mut recent) = recent.flatten().filter(|_| is_valid) {
         all.records.append(&mut recent.records);
         all = Content {
             records: all.records,

@@ -1,5 +1,7 @@
 //! Keeps the last valid lists of targets on disk: after a restart a file may have an error, and a server may be down.
 
+mod compat;
+
 use std::{
     collections::HashSet,
     fs,
@@ -76,21 +78,14 @@ impl SavedLists {
         self.failures.record(&self.folder, &replace(&file, text));
     }
 
-    /// Returns which lists of a source had targets in the last run. Release 0.5.0 has not saved
-    /// that, so the saved texts of the lists that are `empty` now stand in.
+    /// Returns which lists of a source had targets in the last run. `empty` are those without any now.
     pub fn read_emptied<'a>(
         &self,
         source: &TargetSource,
         empty: impl Iterator<Item = &'a PathBuf>,
     ) -> EmptiedLists {
         let json = fs::read(self.folder.join(emptied_name(source))).unwrap_or_default();
-        serde_json::from_slice(&json).unwrap_or_else(|_| {
-            let emptied = empty.filter(|list| {
-                self.read(source, list)
-                    .is_some_and(|targets| targets.count() > 0)
-            });
-            EmptiedLists::with_targets(emptied.map(|list| list.display().to_string()))
-        })
+        serde_json::from_slice(&json).unwrap_or_else(|_| self.infer_emptied(source, empty))
     }
 
     /// Saves what [`Self::read_emptied`] returns.

@@ -21,6 +21,7 @@ use heartprobe_storage::{
 use serde::{Deserialize, Serialize, de::IgnoredAny};
 
 use super::{register_file, saved_paths::SavedPaths};
+use crate::compat;
 
 const FILE: SavedFile = SavedFile {
     name: "open.json.gz",
@@ -47,8 +48,7 @@ const INTERVAL: Duration = Duration::from_secs(5);
 #[derive(Serialize)]
 pub struct OpenIncidents {
     format: u32,
-    /// The release that used the storage before this one, or else the oldest. No one form of an
-    /// open certificate incident suits both 0.2.0 and 0.3.0.
+    /// See [`compat::readable_by`].
     pub readable_by: Release,
     #[serde(flatten)]
     pub incidents: SavedIncidents,
@@ -62,7 +62,6 @@ impl OpenIncidents {
         struct OtherFields {
             format: u32,
             readable_by: Option<Release>,
-            /// 0.2.0 always writes this field, and 0.3.0 never does.
             jobs: Option<IgnoredAny>,
             #[serde(default)]
             paths: SavedPaths,
@@ -77,7 +76,7 @@ impl OpenIncidents {
         let incidents = serde_json::from_slice(json).map_err(ReadError::Json)?;
         Ok(Self {
             format,
-            readable_by: readable_by.unwrap_or(jobs.map_or(Release::V0_3, |_| Release::V0_2)),
+            readable_by: compat::readable_by(readable_by, jobs.is_some()),
             incidents,
             paths,
         })

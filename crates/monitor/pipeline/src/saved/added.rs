@@ -1,15 +1,13 @@
 //! The targets that a large fleet has gained since its counters were saved. After a kill, the next
 //! run must not take them for hosts that have never answered.
 
-use std::{
-    io,
-    path::Path,
-    time::{Duration, Instant},
-};
+use std::{io, path::Path, time::Instant};
 
 use heartprobe_fleet::{Fleet, TargetId};
 use heartprobe_storage::file::{self, SavedFile};
 use serde::{Deserialize, Serialize};
+
+use crate::compat::MAX_AGE_OF_ADDED;
 
 const FILE: SavedFile = SavedFile {
     name: "added.json.gz",
@@ -21,9 +19,6 @@ const FILE: SavedFile = SavedFile {
 
 /// After this many changed targets, all counters are saved again.
 const MAX_CHANGES: usize = 50_000;
-
-/// And this long after the first, since releases up to 0.3.0 read only the counters.
-const MAX_AGE: Duration = Duration::from_hours(1);
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub struct AddedTargets {
@@ -56,7 +51,8 @@ impl AddedTargets {
     }
 
     pub fn is_overdue(&self) -> bool {
-        self.first_change.is_some_and(|at| at.elapsed() >= MAX_AGE)
+        self.first_change
+            .is_some_and(|at| at.elapsed() >= MAX_AGE_OF_ADDED)
     }
 
     pub fn save(&self, folder: &Path) -> io::Result<()> {

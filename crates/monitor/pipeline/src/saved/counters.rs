@@ -42,6 +42,7 @@ use probe_common::{
 use serde::{Deserialize, Serialize};
 
 use super::{SavedState, added::AddedTargets, by_this_clock};
+use crate::compat::SCHEDULED_PINGS;
 
 const FILE: SavedFile = SavedFile {
     name: "counters.gz",
@@ -53,10 +54,6 @@ const FILE: SavedFile = SavedFile {
 
 /// Records are passed to the compressor in chunks of this many bytes.
 const CHUNK_SIZE: usize = 1 << 16;
-
-/// A [`Record::Silence`] with this name holds the target's scheduled pings, with the missed ones in
-/// the high half. Earlier releases skip an unknown service, but refuse an unknown kind of record.
-const SCHEDULED_PINGS: &str = "\0";
 
 /// The counters of an earlier run, as they were written.
 pub struct SavedCounters(Vec<u8>);
