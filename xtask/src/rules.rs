@@ -1,4 +1,9 @@
 //! Prometheus' alerting rules as Grafana-managed ones, for those who alert by Grafana itself.
+//!
+//! Each rule has one query. A second one could fetch the monitor's sentence for the summary, but
+//! Grafana takes a failed query for No Data unless the condition depends on it, and would resolve
+//! all alerts of the rule. A condition that depends on it would get the sentence as a label. See
+//! `queryDataResponseToExecutionResults` in Grafana's `pkg/services/ngalert/eval/eval.go`.
 
 use std::{collections::BTreeMap, fs, path::Path};
 
@@ -22,6 +27,9 @@ const INCIDENT_CANARY: &str =
 
 /// The alerts that are about failed scrapes, and so must not bridge them.
 const ABOUT_SCRAPES: [&str; 3] = [ABSENT, "HeartprobeClusterAbsent", "HeartprobeMonitorDown"];
+
+/// The alerts whose fallback lacks the reason of a failed check.
+const ABOUT_CHECKS: [&str; 2] = ["HeartprobeServiceDead", "HeartprobeTargetZombie"];
 
 /// Ends the part of a summary that quotes the monitor. The fallback follows.
 const END_OF_QUOTE: &str = "{{ .Labels.text }}{{ else }}";
@@ -157,6 +165,9 @@ impl Alert {
     fn caveat(&self) -> &'static str {
         if self.name == ABSENT {
             " This alert also fires when Grafana cannot query the incidents."
+        } else if ABOUT_CHECKS.contains(&&*self.name) {
+            " Open the link first: only it says why an agent's check fails, and what was tried. \
+             Maintenance and removal also resolve this alert; the link says how it ended."
         } else if self
             .annotations
             .values()
@@ -296,6 +307,16 @@ mod tests {
                 count("{{ end "),
                 "{summary}"
             );
+        }
+    }
+
+    #[test]
+    fn page_without_the_reason_of_a_check_says_where_it_is() {
+        let rules = shipped();
+        for name in ABOUT_CHECKS {
+            let rule = rules.iter().find(|rule| rule["title"] == name).unwrap();
+            let description = rule["annotations"]["description"].as_str().unwrap();
+            assert!(description.contains("why an agent's check fails"), "{name}");
         }
     }
 

@@ -36,6 +36,8 @@ pub fn by_name(matcher: &str) -> Panel {
     .column("Up", COUNT, &now(&up))
     .column("Hosts", COUNT, &now(&all))
     .column("Up in the time range", "percentunit", &format!("{} / {}", over_time(&up), over_time(&all)))
+    // Grafana would round 99.96 % to 100.0 %, which hides an outage of one host among many.
+    .column_decimals(3)
     .sorted_by("Up in the time range")
 }
 

@@ -395,6 +395,15 @@ impl Panel {
         self
     }
 
+    /// Sets the decimals of the newest column.
+    pub fn column_decimals(mut self, decimals: u8) -> Self {
+        let name = format!("Value #{}", letter(self.queries() - 1));
+        if let Some(overrides) = self.json["fieldConfig"]["overrides"].as_array_mut() {
+            overrides.push(by_name(&name, &[("decimals", json!(decimals))]));
+        }
+        self
+    }
+
     fn queries(&self) -> usize {
         self.json["targets"].as_array().map_or(0, Vec::len)
     }
