@@ -2,7 +2,8 @@
 //!
 //! No monitor answers a note, so each is repeated: a failure for as long as it lasts, which also
 //! serves a monitor that has restarted. Notes share the monitor's socket with heartbeats, and a
-//! whole fleet can fail at once, so the output is sent one part at a time.
+//! whole fleet can fail at once, so the output is sent one part at a time. Only the first report
+//! of a failure gets all parts, because its page does not wait for a session timeout.
 
 use std::time::Duration;
 
@@ -48,6 +49,8 @@ struct ScheduledFailure {
     /// When the next part of its output is sent, and how many were sent before.
     output_due: Instant,
     output_sent: usize,
+    /// Whether the whole output is still to be sent at once.
+    is_urgent: bool,
 }
 
 impl ScheduledFailure {
@@ -58,7 +61,10 @@ impl ScheduledFailure {
         } else {
             due.clear();
         }
-        if self.output_due <= now && !output.is_empty() {
+        if std::mem::take(&mut self.is_urgent) {
+            // The monitor shows nothing before the first part, which comes last.
+            due.splice(..0, output);
+        } else if self.output_due <= now && !output.is_empty() {
             due.push(output[self.output_sent % output.len()]);
             self.output_sent += 1;
             let is_new = self.output_sent < output.len();
@@ -110,6 +116,7 @@ impl NoteSchedule {
                 pause: FIRST_PAUSE,
                 output_due: now + FIRST_PAUSE,
                 output_sent: 0,
+                is_urgent: false,
             });
         }
     }
@@ -123,6 +130,14 @@ impl NoteSchedule {
     pub fn renew(&mut self, now: Instant) {
         if let Some(known) = &mut self.failure {
             (known.due, known.pause) = (now, FIRST_PAUSE);
+        }
+    }
+
+    /// Makes the whole output due at once. Parts that were sent before a report do not suffice: eBPF
+    /// records the report ahead of its notes, and the monitor may then forget the older ones.
+    pub fn hurry_output(&mut self) {
+        if let Some(known) = &mut self.failure {
+            known.is_urgent = true;
         }
     }
 

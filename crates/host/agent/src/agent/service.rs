@@ -266,6 +266,7 @@ impl ServiceWatch {
         let is_due = self.report_due().is_some_and(|due| due <= now);
         if let Some(watched) = self.watched.as_mut().filter(|_| is_due) {
             watched.reports = Some((REPORTS, FailureReport::Dead));
+            self.notes.hurry_output();
         }
         is_due
     }

@@ -140,6 +140,35 @@ fn each_beat_that_reports_a_failure_has_a_note_that_is_not_older() {
 }
 
 #[test]
+fn only_the_first_report_has_the_whole_output_even_if_it_waits_for_guard() {
+    let wanted = ServiceConfig {
+        sends_output: true,
+        ..at_once()
+    };
+    let mut timeline = Timeline::new(&wanted);
+    timeline.check(0, Ok(()));
+    let (failed, health) = (timeline.at(10), HostHealth { health: 0, boot: 7 });
+    let service = &mut timeline.service;
+    let (outcome, line) = (BROKEN, "x".repeat(120));
+    service.note_guard(failed);
+    service.record_check(
+        &CheckResult { outcome, line },
+        None,
+        failed,
+        &Metrics::new(),
+    );
+    assert_eq!(service.due_notes(failed, health).len(), 1);
+    let now = service.report_due().unwrap();
+    assert!(service.release_report(now));
+    let mut notes = || {
+        assert!(service.next_beat(now, health).unwrap().reports_failure());
+        service.due_notes(now, health).len()
+    };
+    let counts = [notes(), notes()];
+    assert!(counts[0] == 13 && counts[1] <= 2, "{counts:?}");
+}
+
+#[test]
 fn check_that_cannot_look_only_stops_the_beats() {
     for wanted in [at_once(), restarted()] {
         let mut timeline = Timeline::new(&wanted);
