@@ -11,10 +11,12 @@ use std::{
 
 use heartprobe_tests::{
     beats::Hearing,
+    browser::Browser,
     cluster::{Cluster, configure, until_live},
-    daemon::{Daemon, folder, heartprobe},
+    daemon::{Daemon, State, folder, heartprobe},
     http,
-    process::{Process, eventually},
+    net::Net,
+    process::{Process, eventually, poll},
     require_root,
 };
 use heartprobe_verdicts::agent_note::{AgentNote, RestartPhase};
@@ -183,5 +185,82 @@ fn every_monitor_says_why_a_check_fails() {
     for monitor in &monitors {
         let targets = monitor.json("targets?text=db-1").to_string();
         assert!(!targets.contains("exit"), "{targets}");
+    }
+}
+
+/// Returns a line of the greatest length that is sent, without a space.
+fn wide_line() -> String {
+    "W".repeat(119) + "!"
+}
+
+/// Starts a monitor that runs a command for a zombie and for its page, and an agent whose check
+/// then fails with [`wide_line`]. Returns once both commands have written what they were told.
+fn fail_with_output<'net>(net: &'net Net, files: &Path) -> (Daemon<'net>, Process, [String; 2]) {
+    let (at, line) = (files.display(), wide_line());
+    let config = format!(
+        "groups: [{{name: db, pings: off, services: [disk], targets: [db-1]}}]
+actions:
+  - {{name: restart, at_most: 100%, services: [disk], states: [dead],
+      command: {{start: [sh, -c, 'echo \"$HEARTPROBE_CAUSE\" >>{at}/cause']}}}}
+  - {{name: pager, trigger: incidents,
+      command: {{start: [sh, -c, 'echo \"$HEARTPROBE_SUMMARY\" >>{at}/page']}}}}
+"
+    );
+    let daemon = Daemon::run(&net.monitor, &config);
+    let settings = format!(
+        "{{host: db-1, monitors: [198.18.0.1], reflect: off, socket: off, report: at-once, output: on,
+  services: [{{name: disk, interval: 500ms, timeout: 20s,
+    check: {{command: [sh, -c, '[ ! -e broken ] || {{ echo {line}; exit 2; }}']}}}}]}}"
+    );
+    fs::write(files.join("agent.yml"), settings).unwrap();
+    let mut agent = heartprobe();
+    agent.args(["agent", "--config.file", "agent.yml"]);
+    let agent = Process::start(&net.fleet, agent.current_dir(files));
+    daemon.until_service("db-1", "disk", State::Up, WITHIN);
+    fs::write(files.join("broken"), "").unwrap();
+    let told = ["cause", "page"].map(|name| {
+        let first_line = || {
+            let text = fs::read_to_string(files.join(name)).ok()?;
+            Some(text.split_once('\n')?.0.to_owned())
+        };
+        poll(2 * WITHIN, first_line).unwrap_or_else(|| panic!("no {name}\n{}", daemon.log()))
+    });
+    (daemon, agent, told)
+}
+
+#[test]
+fn first_page_has_the_output_of_the_check() {
+    require_root!();
+    let (net, files) = (Net::new(), folder());
+    let (_daemon, _agent, told) = fail_with_output(&net, files.path());
+    for text in told {
+        assert!(text.contains(&wide_line()), "{text}");
+    }
+}
+
+#[test]
+fn output_without_spaces_fits_into_the_web_ui() {
+    require_root!("chromium", "chromedriver");
+    let (net, files) = (Net::new(), folder());
+    let (daemon, _agent, _) = fail_with_output(&net, files.path());
+    let incidents = daemon.json("incidents");
+    let incident = format!(
+        "incidents/{}",
+        incidents["incidents"][0]["id"].as_str().unwrap()
+    );
+    let browser = Browser::start(&net.monitor);
+    browser.emulate(1280, "light");
+    for path in [
+        "",
+        "services",
+        "report",
+        "incidents",
+        &incident,
+        "targets/db/db-1",
+    ] {
+        browser.open(&format!("http://{}/{path}", Daemon::web()));
+        browser.until("document.body.innerText.includes('WWWW')");
+        let excess = "const { scrollWidth, clientWidth } = document.documentElement; return scrollWidth - clientWidth";
+        assert_eq!(browser.run(excess), 0, "/{path}");
     }
 }
