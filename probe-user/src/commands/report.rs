@@ -10,7 +10,7 @@ use heartprobe_values::{
     duration::rounded,
     table::{Alignment, write_table},
 };
-use heartprobe_verdicts::cause::legacy::reword;
+use heartprobe_verdicts::{cause::CauseFacts, compat};
 use heartprobe_web::api::csv::csv;
 
 use super::{
@@ -237,7 +237,11 @@ fn row(name: &str, target: Option<&str>, of: &AvailabilityReport) -> [String; 12
         percent(of.observed),
         budget.unwrap_or_default(),
         target
-            .and(of.cause.as_deref().map(reword))
+            .and(
+                of.cause
+                    .as_deref()
+                    .map(|words| compat::complete(CauseFacts::default(), words).to_string()),
+            )
             .unwrap_or_default(),
     ]
 }

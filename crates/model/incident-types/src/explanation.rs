@@ -1,7 +1,7 @@
 //! The cause of an incident of hosts, in the words of its label and in those for people.
 
 use heartprobe_verdicts::{
-    cause::{Cause, legacy},
+    cause::{Cause, CauseFacts},
     host::AGENT,
 };
 
@@ -48,12 +48,12 @@ pub struct Explanation {
 }
 
 impl Opening {
-    /// The label `cause` keeps these words: older releases parse them, and silences may match them.
+    /// The label `cause` never changes these words, because silences and other monitors match them.
     fn label(&self) -> String {
         const OVERDUE: &str = "replies came after the timeout at first";
         match self {
             Self::None => String::new(),
-            Self::Verdict(cause) => legacy::words(cause),
+            Self::Verdict(cause) => cause.words(),
             Self::Names(names) => names.clone(),
             Self::OverdueNames(names) => format!("{names}; {OVERDUE}"),
             Self::RemovedNames(names, removed) => {
@@ -111,8 +111,8 @@ impl Explanation {
             1 => format!("{services} is dead"),
             _ => format!("{services} are dead"),
         };
-        let label = join([self.opening.label(), dead], legacy::WRONG_KEY);
-        let plain = join(self.plain(&services), Cause::WRONG_KEY);
+        let label = join([self.opening.label(), dead], CauseFacts::WRONG_KEY_WORDS);
+        let plain = join(self.plain(&services), CauseFacts::WRONG_KEY);
         let facts = IncidentFacts {
             lack: (self.opening == Opening::NoneUp).then_some(Lack::NoneWorking),
             wrong_key: self.wrong_key || has_key,
@@ -153,14 +153,18 @@ impl Explanation {
 }
 
 /// Returns the label `cause` and the facts for hosts that are `unreachable` or `unresolved`.
-pub fn unwatched(location: &str, symptom: &str, obstacle: Option<&str>) -> (String, IncidentFacts) {
-    let write = |obstacle: Option<&str>| match obstacle {
+pub fn unwatched(
+    location: &str,
+    symptom: &str,
+    obstacle: Option<&CauseFacts>,
+) -> (String, IncidentFacts) {
+    let write = |obstacle: Option<String>| match obstacle {
         Some(obstacle) => format!("{location} {symptom}: {obstacle}"),
         None => format!("{location} {symptom}"),
     };
     let facts = IncidentFacts {
-        explanation: Some(write(obstacle.map(legacy::reword).as_deref())),
+        explanation: Some(write(obstacle.map(CauseFacts::to_string))),
         ..IncidentFacts::default()
     };
-    (write(obstacle), facts)
+    (write(obstacle.map(CauseFacts::words)), facts)
 }

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use heartprobe_fleet::Fleet;
 use heartprobe_verdicts::{
-    cause::{Cause, legacy},
+    cause::{Cause, CauseFacts},
     check_failure::FailedCheck,
 };
 use probe_common::index::TargetIndex;
@@ -94,9 +94,9 @@ pub trait FleetView {
         false
     }
 
-    /// Returns why a host is unwatched, such as `tun0 is down`, in the words of the label `cause`.
-    fn obstacle(&self, host: TargetIndex) -> Option<String> {
-        Some(legacy::words(&self.cause(host)?))
+    /// Returns why a host is unwatched, such as `tun0 is down`.
+    fn obstacle(&self, host: TargetIndex) -> Option<CauseFacts> {
+        Some(self.cause(host)?.facts())
     }
 
     /// Returns whether maintenance covers a removed host, or a group, with this key and these labels.

@@ -1,9 +1,9 @@
 //! Notes: what an agent tells the monitors besides heartbeats. A note says why a check has not
 //! passed, or how far a restart has come. `docs/internals/formats.md` has the format.
 //!
-//! A note has the form of a heartbeat, and three marks that keep older monitors from taking it for
-//! one. The inverted identity of its service makes eBPF pass it on. The flag of jobs makes the
-//! daemon refuse it silently. The number 0 makes it a query for monitors that know no jobs.
+//! A note has the form of a heartbeat, and three marks that keep a monitor from taking it for
+//! one. The inverted identity of its service makes eBPF pass it on. The flag of jobs makes a daemon
+//! without notes refuse it silently. The number 0 makes it a query for monitors that know no jobs.
 
 mod heard;
 

@@ -13,7 +13,9 @@ pub const MAX_PROGRAM: usize = 32;
 pub const MAX_OUTPUT: usize = 120;
 
 /// The kind of a [`CheckFailure`]. The wire and the history have its number.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
 #[serde(rename_all = "snake_case")]
 pub enum CheckFailureKind {
     /// The check took longer than its timeout. The number is that timeout in ms.
@@ -87,7 +89,7 @@ impl CheckFailureKind {
 }
 
 /// Why a check has not passed.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(default)]
 pub struct CheckFailure {
     /// The kind.
@@ -177,7 +179,7 @@ fn length(millis: u32) -> String {
 }
 
 /// The failed check of a named service.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct FailedCheck {
     /// The name of the service.
     pub service: Box<str>,

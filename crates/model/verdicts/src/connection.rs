@@ -58,7 +58,7 @@ pub struct Certificate {
     /// Whether that authority is the root, from `ca_file` or the system.
     #[serde(default)]
     pub is_root: bool,
-    /// The length of its validity, s. Version 0.3.0 neither saves nor sends it.
+    /// The length of its validity, s; `None` if it was saved or sent without one.
     pub lifetime: Option<u64>,
 }
 
@@ -120,7 +120,8 @@ impl fmt::Display for FailedProbe {
 }
 
 /// How a host that lives failed a probe.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Failure {
     /// Nothing listens on the port.
     Refused,
@@ -176,7 +177,8 @@ pub enum Failure {
     CriticalExtension,
     /// Its own certificate is marked as an authority's.
     AuthorityAsServer,
-    /// A status that `valid_status_codes` does not have.
+    /// A status that `valid_status_codes` does not have. Facts hold it as their number.
+    #[serde(skip)]
     Status(u16),
 }
 

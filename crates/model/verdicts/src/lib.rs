@@ -9,6 +9,7 @@ pub mod baseline;
 pub mod beat_sequence;
 pub mod cause;
 pub mod check_failure;
+pub mod compat;
 pub mod confirm;
 pub mod connection;
 pub mod flapping;

@@ -1,19 +1,27 @@
 //! The reasons that ICMP errors give for a ping that was not delivered.
 
+use serde::{Deserialize, Serialize};
+
 /// Why a host or a router rejected a ping, by ICMP (RFC 792, RFC 1812 §5.2.7) or ICMPv6 (RFC 4443 §3).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RejectionReason {
     /// Nothing listens on the port: there is no reflector.
+    #[serde(rename = "port-unreachable")]
     Port,
     /// The host does not answer on its own link.
+    #[serde(rename = "host-unreachable")]
     Host,
     /// A router has no route to the network.
+    #[serde(rename = "net-unreachable")]
     Network,
     /// A firewall forbids it.
+    #[serde(rename = "admin-prohibited")]
     Prohibited,
     /// The path has a loop, or is too long.
+    #[serde(rename = "ttl-exceeded")]
     TtlExceeded,
     /// Any other reason.
+    #[serde(rename = "other")]
     Other,
 }
 

@@ -1,7 +1,7 @@
 //! A query that asks a monitor for the state of a service, see `docs/wire.md`.
 //!
-//! The ack has the state in place of the health. An older monitor echoes the query's unknown
-//! health, which is not the number of any state.
+//! The ack has the state in place of the health. A monitor that knows no queries echoes the
+//! unknown health, which is not the number of any state.
 
 use probe_common::wire::{HEALTH_UNKNOWN, Kind, Message};
 

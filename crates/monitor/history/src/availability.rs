@@ -70,7 +70,7 @@ const REST: u64 = 300_000;
 #[derive(Debug)]
 pub struct FleetHistory {
     now: u64,
-    /// Until then, an earlier release has written the record; 0 once that part is read.
+    /// Until then, [lapses are no downtime](crate::compat::upgrade); 0 once that part is read.
     upgraded: u64,
     epochs: Epochs,
     /// The periods without a record, in order. The first is the time before the history.
@@ -139,7 +139,7 @@ impl FleetHistory {
         let whole = WholeFleet::of(snapshot);
         let mut history = Self {
             now: now + skew,
-            upgraded: crate::upgrade::time(folder),
+            upgraded: crate::compat::upgrade::time(folder),
             epochs: Epochs::default(),
             gaps: Vec::new(),
             recorded: TimeSet::default(),

@@ -14,6 +14,8 @@ use heartprobe_os::files::{replace, set_aside};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, ser::Error as _};
 
 use super::{
+    compat::TrailingFacts,
+    facts,
     journal::{Span, encode, read_frames},
     ranks::{Rank, Runs, paint},
     record::PastEvent,
@@ -37,14 +39,14 @@ pub(super) struct Excerpt {
     pub incidents: Vec<String>,
 }
 
-/// The facts of the events come last, where older releases ignore them.
+/// The facts of the events come last, as in a record.
 impl Serialize for Excerpt {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        let facts = self
+        let stored = self
             .events
             .iter()
-            .map(|event| event.write_facts(Vec::new()));
-        let facts: Vec<_> = facts.collect::<Result<_, _>>().map_err(S::Error::custom)?;
+            .map(|event| facts::write(&event.facts, &event.cause, Vec::new()));
+        let stored: Vec<_> = stored.collect::<Result<_, _>>().map_err(S::Error::custom)?;
         let Self {
             time,
             rank,
@@ -52,13 +54,13 @@ impl Serialize for Excerpt {
             spans,
             incidents,
         } = self;
-        (time, rank, events, spans, incidents, facts).serialize(to)
+        (time, rank, events, spans, incidents, stored).serialize(to)
     }
 }
 
 impl<'de> Deserialize<'de> for Excerpt {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        let (time, rank, events, spans, incidents, TrailingFacts(facts)) =
+        let (time, rank, events, spans, incidents, TrailingFacts(stored)) =
             Deserialize::deserialize(from)?;
         let mut excerpt = Self {
             time,
@@ -68,18 +70,9 @@ impl<'de> Deserialize<'de> for Excerpt {
             incidents,
         };
         for (at, event) in excerpt.events.iter_mut().enumerate() {
-            event.read_facts(facts.get(at).map_or(&[], Vec::as_slice));
+            event.facts = facts::read(stored.get(at).map_or(&[], Vec::as_slice), &event.cause);
         }
         Ok(excerpt)
-    }
-}
-
-/// The stored facts of each event. The excerpt of an older release ends before them.
-struct TrailingFacts(Vec<Vec<u8>>);
-
-impl<'de> Deserialize<'de> for TrailingFacts {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        Ok(Self(Vec::deserialize(from).unwrap_or_default()))
     }
 }
 

@@ -1,160 +1,205 @@
-//! How the [facts](CauseFacts) of an event are stored, and what they mean for reports.
+//! How the [facts](CauseFacts) of an event are stored.
 //!
-//! They follow the record, where older releases ignore them. Later fields can follow in the same
-//! way. A name that the cause's text has too is stored as its place there, so the facts take about
-//! seven bytes.
+//! Three parts follow the record: the figures and names, the failed checks, and the details. Later
+//! parts can follow in the same way. A name or address that the stored words have too is stored as
+//! its byte range there, so the facts take about eight bytes.
 
-use std::ops::Range;
+use std::{net::IpAddr, ops::Range};
 
 use heartprobe_verdicts::{
-    availability::LapseKind,
-    cause::{CauseFacts, CauseKind},
+    cause::{CauseFacts, CauseKind, PathFacts, PathOutcome},
     check_failure::{CheckFailure, CheckFailureKind, FailedCheck},
-    verdict::State,
+    connection::Failure,
+    rejection::RejectionReason,
 };
 use serde::{Deserialize, Serialize};
 
-use crate::{legacy, record::PastEvent};
+use crate::compat;
 
 #[derive(Serialize, Deserialize)]
 struct StoredFacts {
     kind: CauseKind,
     number: Option<u64>,
     total: Option<u8>,
-    names: Vec<StoredName>,
+    names: Vec<StoredText>,
     wrong_key: bool,
 }
 
-/// A list of these follows the [`StoredFacts`], unless it is empty.
 #[derive(Serialize, Deserialize)]
 struct StoredCheck {
-    service: StoredName,
+    service: StoredText,
     kind: u8,
     number: u32,
-    program: StoredName,
-    output: StoredName,
+    program: StoredText,
+    output: StoredText,
 }
 
-/// The facts keep a name whatever the text says. A place only saves space.
+/// A field that most causes lack. Its position is stored, so add a variant at the end.
 #[derive(Serialize, Deserialize)]
-enum StoredName {
-    Place(Range<usize>),
+enum StoredDetail {
+    Failed(StoredText),
+    IcmpError(RejectionReason),
+    Sender(StoredText),
+    Failure(u16),
+    RedirectedTo(StoredText),
+    Description(StoredText),
+    Path(StoredPath),
+    Text(StoredText),
+}
+
+#[derive(Serialize, Deserialize)]
+struct StoredPath {
+    outcome: PathOutcome,
+    router: StoredText,
+    hop: Option<usize>,
+    hops: Option<usize>,
+    next: Option<StoredText>,
+    icmp_error: Option<RejectionReason>,
+}
+
+/// The facts keep a text whatever the words say. A range only saves space.
+#[derive(Serialize, Deserialize)]
+enum StoredText {
+    Range(Range<usize>),
     Whole(Box<str>),
 }
 
-impl PastEvent {
-    /// Appends the facts to `bytes`.
-    pub(crate) fn write_facts(&self, bytes: Vec<u8>) -> postcard::Result<Vec<u8>> {
-        let facts = &self.facts;
-        if facts.kind == CauseKind::Other {
-            return Ok(bytes);
-        }
-        let store = |name: &str| match self.cause.find(name) {
-            Some(at) => StoredName::Place(at..at + name.len()),
-            None => StoredName::Whole(name.into()),
-        };
-        let stored = StoredFacts {
-            kind: facts.kind,
-            number: facts.number,
-            total: facts.total,
-            names: facts.names.iter().map(|name| store(name)).collect(),
-            wrong_key: facts.wrong_key,
-        };
-        let bytes = postcard::to_extend(&stored, bytes)?;
-        if facts.checks.is_empty() {
-            return Ok(bytes);
-        }
-        let checks = facts.checks.iter().map(|check| StoredCheck {
-            service: store(&check.service),
-            kind: check.failure.kind as u8,
-            number: check.failure.number,
-            program: store(&check.failure.program),
-            output: store(&check.failure.output),
-        });
-        postcard::to_extend(&checks.collect::<Vec<_>>(), bytes)
-    }
-
-    /// Sets the facts from the bytes of [`Self::write_facts`], or else from the text.
-    pub(crate) fn read_facts(&mut self, bytes: &[u8]) {
-        if let Ok((stored, rest)) = postcard::take_from_bytes::<StoredFacts>(bytes) {
-            let find = |name| match name {
-                StoredName::Place(place) => self.cause.get(place).map(Box::from),
-                StoredName::Whole(name) => Some(name),
-            };
-            let text = |name| find(name).unwrap_or_default();
-            let checks: Vec<StoredCheck> = postcard::from_bytes(rest).unwrap_or_default();
-            let checks = checks.into_iter().map(|check| FailedCheck {
-                service: text(check.service),
-                failure: CheckFailure {
-                    kind: CheckFailureKind::from_number(check.kind),
-                    number: check.number,
-                    program: text(check.program),
-                    output: text(check.output),
-                },
-            });
-            let names = stored.names.into_iter().filter_map(find);
-            self.facts = CauseFacts {
-                kind: stored.kind,
-                number: stored.number,
-                total: stored.total,
-                names: names.collect(),
-                wrong_key: stored.wrong_key,
-                checks: checks.collect(),
-            };
-        }
-        self.complete_facts();
-    }
-
-    /// Gives facts to an event that has come only with its text.
-    pub fn complete_facts(&mut self) {
-        if self.facts.kind == CauseKind::Other {
-            self.facts = legacy::facts(&self.cause);
+impl StoredText {
+    fn new(text: &str, words: &str) -> Self {
+        match words.find(text) {
+            Some(at) => Self::Range(at..at + text.len()),
+            None => Self::Whole(text.into()),
         }
     }
 
-    /// Returns the kind of lapse that this event begins, if any.
-    pub(crate) fn lapse(&self) -> Option<LapseKind> {
-        use CauseKind::{BeatsUnheard, NameUnresolved, PingsUnsent, RestartAnnounced, TooFewJudge};
-        match (self.to?, self.facts.kind) {
-            // A lost quorum is the monitor's own fault.
-            (State::Unknown, PingsUnsent | BeatsUnheard | NameUnresolved | TooFewJudge) => {
-                Some(LapseKind::Unreachable)
+    fn text(self, words: &str) -> Option<Box<str>> {
+        match self {
+            Self::Range(range) => words.get(range).map(Box::from),
+            Self::Whole(text) => Some(text),
+        }
+    }
+
+    fn address(self, words: &str) -> Option<IpAddr> {
+        self.text(words)?.parse().ok()
+    }
+}
+
+/// Appends to `bytes` the facts of a cause with these stored `words`.
+pub(crate) fn write(facts: &CauseFacts, words: &str, bytes: Vec<u8>) -> postcard::Result<Vec<u8>> {
+    if facts.kind == CauseKind::Other {
+        return Ok(bytes);
+    }
+    let store = |text: &str| StoredText::new(text, words);
+    let stored = StoredFacts {
+        kind: facts.kind,
+        number: facts.number,
+        total: facts.total,
+        names: facts.names.iter().map(|name| store(name)).collect(),
+        wrong_key: facts.wrong_key,
+    };
+    let checks = facts.checks.iter().map(|check| StoredCheck {
+        service: store(&check.service),
+        kind: check.failure.kind as u8,
+        number: check.failure.number,
+        program: store(&check.failure.program),
+        output: store(&check.failure.output),
+    });
+    let checks: Vec<_> = checks.collect();
+    postcard::to_extend(&(stored, checks, details(facts, words)), bytes)
+}
+
+fn details(facts: &CauseFacts, words: &str) -> Vec<StoredDetail> {
+    use StoredDetail as Detail;
+    let store = |text: &str| StoredText::new(text, words);
+    let address = |address: IpAddr| store(&address.to_string());
+    let path = facts.details.path.as_ref().map(|path| StoredPath {
+        outcome: path.outcome,
+        router: address(path.router),
+        hop: path.hop,
+        hops: path.hops,
+        next: path.next.map(address),
+        icmp_error: path.icmp_error,
+    });
+    let single = [
+        facts.details.icmp_error.map(Detail::IcmpError),
+        facts.details.sender.map(address).map(Detail::Sender),
+        facts
+            .details
+            .failure
+            .map(Failure::to_number)
+            .map(Detail::Failure),
+        (facts.details.redirected_to.as_deref().map(store)).map(Detail::RedirectedTo),
+        (facts.details.description.as_deref().map(store)).map(Detail::Description),
+        path.map(Detail::Path),
+        facts.details.text.as_deref().map(store).map(Detail::Text),
+    ];
+    let failed = facts
+        .details
+        .failed
+        .iter()
+        .map(|name| Detail::Failed(store(name)));
+    failed.chain(single.into_iter().flatten()).collect()
+}
+
+/// Returns the facts that [`write`] has stored. Only those that are missing are read from the words.
+pub(crate) fn read(bytes: &[u8], words: &str) -> CauseFacts {
+    let mut facts = CauseFacts::default();
+    match read_parts(bytes, words, &mut facts) {
+        Some(()) if facts.kind != CauseKind::Other => facts,
+        _ => compat::complete(facts, words),
+    }
+}
+
+/// Adds the stored parts to `facts`; `None` if one is missing or unknown.
+fn read_parts(bytes: &[u8], words: &str, facts: &mut CauseFacts) -> Option<()> {
+    let (stored, bytes): (StoredFacts, _) = postcard::take_from_bytes(bytes).ok()?;
+    let names = stored.names.into_iter();
+    *facts = CauseFacts {
+        kind: stored.kind,
+        number: stored.number,
+        total: stored.total,
+        names: names.filter_map(|name| name.text(words)).collect(),
+        wrong_key: stored.wrong_key,
+        ..CauseFacts::default()
+    };
+
+    let (checks, bytes): (Vec<StoredCheck>, _) = postcard::take_from_bytes(bytes).ok()?;
+    let text = |stored: StoredText| stored.text(words).unwrap_or_default();
+    let checks = checks.into_iter().map(|check| FailedCheck {
+        service: text(check.service),
+        failure: CheckFailure {
+            kind: CheckFailureKind::from_number(check.kind),
+            number: check.number,
+            program: text(check.program),
+            output: text(check.output),
+        },
+    });
+    facts.checks = checks.collect();
+
+    for detail in postcard::from_bytes::<Vec<StoredDetail>>(bytes).ok()? {
+        match detail {
+            StoredDetail::Failed(name) => facts.details.failed.push(name.text(words)?),
+            StoredDetail::IcmpError(error) => facts.details.icmp_error = Some(error),
+            StoredDetail::Sender(sender) => facts.details.sender = Some(sender.address(words)?),
+            StoredDetail::Failure(number) => {
+                facts.details.failure = Some(Failure::from_number(number)?);
             }
-            (State::Critical, RestartAnnounced) => Some(LapseKind::Restart),
-            _ => None,
+            StoredDetail::RedirectedTo(server) => {
+                facts.details.redirected_to = Some(server.text(words)?);
+            }
+            StoredDetail::Description(text) => facts.details.description = Some(text.text(words)?),
+            StoredDetail::Path(path) => {
+                facts.details.path = Some(Box::new(PathFacts {
+                    outcome: path.outcome,
+                    router: path.router.address(words)?,
+                    hop: path.hop,
+                    hops: path.hops,
+                    next: path.next.and_then(|next| next.address(words)),
+                    icmp_error: path.icmp_error,
+                }));
+            }
+            StoredDetail::Text(text) => facts.details.text = Some(text.text(words)?),
         }
     }
-
-    /// If a maintenance window begins, returns its planned end in ms since the Unix epoch. That is
-    /// `u64::MAX` if it lasts for each host until the host is up.
-    pub fn maintenance_until(&self) -> Option<u64> {
-        let begins = self.facts.kind == CauseKind::MaintenanceBegins;
-        begins.then(|| self.facts.number.unwrap_or(u64::MAX))
-    }
+    Some(())
 }
-
-/// The field of an event. It takes no byte within a record, whose layout is that of older releases.
-pub(crate) mod only_in_json {
-    use serde::{Deserialize as _, Deserializer, Serialize as _, Serializer};
-
-    use super::CauseFacts;
-
-    pub fn serialize<S: Serializer>(facts: &CauseFacts, to: S) -> Result<S::Ok, S::Error> {
-        if to.is_human_readable() {
-            facts.serialize(to)
-        } else {
-            to.serialize_unit()
-        }
-    }
-
-    pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<CauseFacts, D::Error> {
-        if from.is_human_readable() {
-            CauseFacts::deserialize(from)
-        } else {
-            Ok(CauseFacts::default())
-        }
-    }
-}
-
-#[cfg(test)]
-pub(crate) mod tests;

@@ -42,7 +42,7 @@ pub(super) struct Span {
     pub targets: String,
 }
 
-/// An entry of the journal. Older versions skip kinds that they do not know.
+/// An entry of the journal. A reader skips the kinds that it does not know.
 #[derive(Serialize, Deserialize)]
 pub(super) enum JournalEntry {
     Ended(Vec<Span>),

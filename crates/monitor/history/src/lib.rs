@@ -15,6 +15,7 @@ mod backlog;
 mod catch_up;
 mod clock;
 mod cohorts;
+mod compat;
 mod copies;
 pub mod cuts;
 mod epochs;
@@ -22,7 +23,6 @@ mod facts;
 mod files;
 mod interner;
 mod journal;
-mod legacy;
 mod names;
 mod outline;
 mod parents;
@@ -32,7 +32,6 @@ mod recorder;
 mod roster;
 mod search;
 mod splice;
-mod upgrade;
 
 use std::{
     collections::HashMap,
@@ -48,7 +47,7 @@ use std::{
 };
 
 use arc_swap::ArcSwap;
-use heartprobe_live::{events::Subject, incidents::report::rfc3339, snapshot::Live};
+use heartprobe_live::{events::Subject, snapshot::Live};
 use heartprobe_time::time_set::TimeSet;
 use heartprobe_verdicts::verdict::State;
 
@@ -97,7 +96,7 @@ pub struct HistoryBoard {
     last_run_end: AtomicU64,
     /// The wall-clock time for which copies from other monitors replace this monitor's own record.
     copied: ArcSwap<TimeSet>,
-    /// Before this time, an older version recorded only its own shard.
+    /// Before this time, the record covers only this monitor's shard.
     whole_since: AtomicU64,
 }
 
@@ -134,12 +133,8 @@ pub fn describe_shard(live: &Live, since: u64) -> Option<String> {
         .board::<HistoryBoard>()
         .whole_since
         .load(Relaxed);
-    (live.shared.get().is_some() && since < whole_since).then(|| {
-        format!(
-            "before {}, this monitor recorded only its own shard; ask the other monitors for the rest, with --url",
-            rfc3339(whole_since)
-        )
-    })
+    (live.shared.get().is_some() && since < whole_since)
+        .then(|| compat::only_one_shard_before(whole_since))
 }
 
 /// The state in which the last run left the history.

@@ -9,10 +9,13 @@ use std::{
 use heartprobe_fleet::{ServiceId, TargetId};
 use heartprobe_live::events::{Event, Subject};
 use heartprobe_verdicts::{
-    cause::{Cause, CauseFacts, CauseKind, legacy},
+    availability::LapseKind,
+    cause::{Cause, CauseFacts, CauseKind},
     verdict::State,
 };
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use crate::{compat, facts};
 
 /// The id of a copied event is about its time in ms multiplied by this. A monitor's own ids start at the time in µs, so they are
 /// higher, and clients that follow new events by id never mistake a copy for one.
@@ -63,10 +66,10 @@ pub struct PastEvent {
     pub from: Option<State>,
     /// The new state; `null`: it is no longer configured.
     pub to: Option<State>,
-    /// Why, in the words that older releases parse. People get [`Self::explanation`].
+    /// Why, in the [stored words](CauseFacts::words). People get [`Self::explanation`].
     pub cause: Box<str>,
     /// Why, for programs.
-    #[serde(default, with = "crate::facts::only_in_json")]
+    #[serde(default, with = "compat::only_in_json")]
     pub facts: CauseFacts,
 }
 
@@ -124,19 +127,26 @@ impl PastEvent {
         change: [Option<State>; 2],
         cause: &Cause,
     ) -> Self {
-        Self {
-            facts: cause.facts(),
-            ..Self::with_text(id, time, subject, change, legacy::words(cause))
-        }
+        Self::with_facts(id, time, subject, change, cause.facts())
     }
 
-    /// Creates an event whose cause has no facts.
+    /// Creates an event whose cause has no kind.
     pub fn with_text(
         id: u64,
         time: u64,
         subject: &Subject,
         change: [Option<State>; 2],
-        cause: String,
+        cause: &str,
+    ) -> Self {
+        Self::with_facts(id, time, subject, change, CauseFacts::of_text(cause))
+    }
+
+    fn with_facts(
+        id: u64,
+        time: u64,
+        subject: &Subject,
+        change: [Option<State>; 2],
+        facts: CauseFacts,
     ) -> Self {
         let target = subject.target();
         let [from, to] = change;
@@ -151,29 +161,39 @@ impl PastEvent {
             },
             from,
             to,
-            cause: cause.into(),
-            facts: CauseFacts::default(),
+            cause: facts.words().into(),
+            facts,
         }
+    }
+
+    /// Completes the facts of an event that has come from outside, as JSON or CSV.
+    pub fn complete_facts(&mut self) {
+        self.facts = compat::complete(std::mem::take(&mut self.facts), &self.cause);
     }
 
     /// Returns the cause for people.
     pub fn explanation(&self) -> String {
-        let checks = &self.facts.checks;
-        // As in a verdict, a failed check takes the place of the words that its service is dead.
-        let is_replaced = !checks.is_empty()
-            && self.facts.names.len() <= checks.len()
-            && (self.facts.kind.is_of_services()
-                || matches!(
-                    self.facts.kind,
-                    CauseKind::SessionEnded | CauseKind::HostSilent
-                ));
-        let cause = (!is_replaced).then(|| legacy::reword(&self.cause));
-        let checks = checks.iter().map(ToString::to_string);
-        cause
-            .into_iter()
-            .chain(checks)
-            .collect::<Vec<_>>()
-            .join("; ")
+        self.facts.to_string()
+    }
+
+    /// Returns the kind of lapse that this event begins, if any.
+    pub(crate) fn lapse(&self) -> Option<LapseKind> {
+        use CauseKind::{BeatsUnheard, NameUnresolved, PingsUnsent, RestartAnnounced, TooFewJudge};
+        match (self.to?, self.facts.kind) {
+            // A lost quorum is the monitor's own fault.
+            (State::Unknown, PingsUnsent | BeatsUnheard | NameUnresolved | TooFewJudge) => {
+                Some(LapseKind::Unreachable)
+            }
+            (State::Critical, RestartAnnounced) => Some(LapseKind::Restart),
+            _ => None,
+        }
+    }
+
+    /// If a maintenance window begins, returns its planned end in ms since the Unix epoch. That is
+    /// `u64::MAX` if it lasts for each host until the host is up.
+    pub fn maintenance_until(&self) -> Option<u64> {
+        let begins = self.facts.kind == CauseKind::MaintenanceBegins;
+        begins.then(|| self.facts.number.unwrap_or(u64::MAX))
     }
 
     /// Returns the target or service that changed.
@@ -235,7 +255,7 @@ impl Record {
         // Growing a buffer byte by byte would take most of the time of a mass outage.
         let record = postcard::to_extend(self, Vec::with_capacity(128));
         let record = record.and_then(|bytes| match self {
-            Self::Event(event) => event.write_facts(bytes),
+            Self::Event(event) => facts::write(&event.facts, &event.cause, bytes),
             Self::Start { .. } => Ok(bytes),
         });
         frame(&record.map_err(|error| io::Error::other(error.to_string()))?)
@@ -283,7 +303,7 @@ pub(super) fn visit(bytes: &mut [u8], mut take: impl FnMut(Option<Record>)) {
         {
             Some(Ok((mut record, rest))) => {
                 if let Record::Event(event) = &mut record {
-                    event.read_facts(rest);
+                    event.facts = facts::read(rest, &event.cause);
                 }
                 take(Some(record));
             }
@@ -336,14 +356,14 @@ mod tests {
             from: Some(State::Up),
             to: Some(State::Dead),
             cause: "3 missed in a row".into(),
-            facts: CauseFacts::default(),
+            facts: Cause::Missed(3).facts(),
         })
     }
 
     #[test]
-    fn record_takes_about_fifty_bytes() {
+    fn record_takes_about_sixty_bytes() {
         let size = event(1_767_225_600_000_000).encode().unwrap().len();
-        assert!(size < 60, "{size}: docs/operating.md tells how many fit");
+        assert!(size < 70, "{size}: docs/storage.md tells how many fit");
     }
 
     #[test]

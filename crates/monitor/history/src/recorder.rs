@@ -28,10 +28,7 @@ use heartprobe_os::{
     threads,
 };
 use heartprobe_time::Moment;
-use heartprobe_verdicts::{
-    cause::{Cause, legacy},
-    verdict::State,
-};
+use heartprobe_verdicts::{cause::Cause, verdict::State};
 use prometheus::IntGauge;
 use tokio::{
     runtime,
@@ -119,7 +116,7 @@ impl History {
             // If the recorder starved, its backlog would overflow, and reports would lack outages.
             threads::yield_to_probers();
             // The recorder reports a disk that fails.
-            let _ = crate::upgrade::mark(&recorder.folder.path);
+            let _ = crate::compat::upgrade::mark(&recorder.folder.path);
             supervisor::block_on(&runtime, recorder.run());
             drop(end);
         });
@@ -352,7 +349,7 @@ impl Recorder {
             let target = fleet.find(event.subject().target());
             let target = target.and_then(|index| fleet.target(index));
             if target.is_some_and(|target| target.origin == Origin::Listed) {
-                event.cause = legacy::words(&Cause::Discovered).into();
+                event.cause = Cause::Discovered.words().into();
                 event.facts = Cause::Discovered.facts();
             }
         }
@@ -414,7 +411,7 @@ impl Recorder {
             .filter(|_| !self.are_new_recorded && self.live.shared.get().is_none());
         new.into_iter().flatten().map(move |id| {
             let subject = Subject::Target(id.clone());
-            PastEvent::with_text(0, at, &subject, [None, Some(State::Pending)], String::new())
+            PastEvent::with_text(0, at, &subject, [None, Some(State::Pending)], "")
         })
     }
 
@@ -471,7 +468,7 @@ fn unlisted(unwell: &HashMap<Subject, State>, fleet: &Fleet, until: u64) -> Vec<
         let target = subject.target();
         let list = fleet.unread_list_of(&target.group)?;
         let (change, time) = ([Some(State::Pending), Some(state)], until.saturating_sub(1));
-        let event = || PastEvent::with_text(0, time, subject, change, list.to_string());
+        let event = || PastEvent::with_text(0, time, subject, change, &list.to_string());
         fleet.find(target).is_none().then(event)
     });
     events.collect()

@@ -5,7 +5,7 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
-use heartprobe_verdicts::{cause::Cause, connection::FailedProbe};
+use heartprobe_verdicts::cause::Cause;
 use probe_common::index::TargetIndex;
 
 /// The detailed causes by target. Only the publisher writes them.
@@ -15,18 +15,11 @@ pub struct Causes(Mutex<HashMap<TargetIndex, Cause>>);
 impl Causes {
     /// Stores the cause of a new verdict if it has details, and otherwise removes the previous one.
     pub fn set(&self, target: TargetIndex, cause: &Cause) {
-        match cause {
-            Cause::ReachedFrom(_)
-            | Cause::Rejected(..)
-            | Cause::Failed(FailedProbe {
-                redirected_to: Some(_),
-                ..
-            })
-            | Cause::Behind(_)
-            | Cause::MassFailure(_)
-            | Cause::Traced(_) => self.lock().insert(target, cause.clone()),
-            _ => self.lock().remove(&target),
-        };
+        if cause.exceeds_bits() {
+            self.lock().insert(target, cause.clone());
+        } else {
+            self.lock().remove(&target);
+        }
     }
 
     /// Adds the stored details to a `cause` that was decoded from a verdict.

@@ -177,7 +177,7 @@ proptest! {
         for message in &messages {
             prop_assert!(AgentNote::is_in(message) && !message.reports_failure());
             prop_assert_eq!(AgentNote::identity(message), [1, 2]);
-            prop_assert_ne!(message.sent, 2, "no older monitor finds the service");
+            prop_assert_ne!(message.sent, 2, "a monitor without notes finds no service");
         }
         let mut monitor = Listener::default();
         monitor.hear(&messages, 1);

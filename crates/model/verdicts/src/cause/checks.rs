@@ -1,6 +1,6 @@
 //! Causes that say why the checks of their services have not passed.
 
-use std::{fmt, sync::Arc};
+use std::sync::Arc;
 
 use super::Cause;
 use crate::check_failure::FailedCheck;
@@ -31,30 +31,6 @@ impl Cause {
             _ => &[],
         }
     }
-}
-
-/// A failed check takes the place of the words that its service is dead, because missing heartbeats
-/// sound like a fault of the network.
-pub(super) fn write(
-    f: &mut fmt::Formatter<'_>,
-    cause: &Cause,
-    checks: &[FailedCheck],
-) -> fmt::Result {
-    let rest = match cause {
-        Cause::ServiceSilent(_)
-        | Cause::HostSilent(_)
-        | Cause::FailureReported(_)
-        | Cause::SessionEnded => None,
-        Cause::ServicesDead(services) => {
-            let mut others = services.to_vec();
-            others.retain(|dead| checks.iter().all(|check| *check.service != *dead.name));
-            (!others.is_empty()).then(|| Cause::ServicesDead(others.into()).to_string())
-        }
-        cause => Some(cause.to_string()),
-    };
-    let checks = checks.iter().map(FailedCheck::to_string);
-    let parts: Vec<_> = rest.into_iter().chain(checks).collect();
-    f.write_str(&parts.join("; "))
 }
 
 #[cfg(test)]

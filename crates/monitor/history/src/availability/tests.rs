@@ -155,7 +155,7 @@ fn record(seconds: &[Truth], folder: &Path) -> Live {
                     time,
                     &subject,
                     [from, to],
-                    cause.unwrap_or(Cause::Removed).to_string(),
+                    &cause.unwrap_or(Cause::Removed).to_string(),
                 )));
             }
         }
@@ -409,7 +409,7 @@ fn causes_that_cut_hosts_off_are_recognised() {
         Cause::MassFailure("".into()),
     ];
     assert!(failures.iter().chain(&others).all(|cause| {
-        crate::legacy::facts(&heartprobe_verdicts::cause::legacy::words(cause))
+        crate::compat::complete(CauseKind::Other.into(), &cause.words())
             .kind
             .is_cut_off()
     }));
@@ -421,7 +421,7 @@ fn causes_that_cut_hosts_off_are_recognised() {
         ]
         .iter()
         .all(
-            |cause| !crate::legacy::facts(&heartprobe_verdicts::cause::legacy::words(cause))
+            |cause| !crate::compat::complete(CauseKind::Other.into(), &cause.words())
                 .kind
                 .is_cut_off()
         )

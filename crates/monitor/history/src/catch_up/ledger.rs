@@ -45,7 +45,7 @@ struct OwnRanks {
     floor: u64,
     /// The skew of the [clock](crate::clock) while these runs were recorded.
     skew: u64,
-    /// Before this time an older version was recording, which kept only its own shard. 0 if no such record is left.
+    /// Before this time, the record covers only this monitor's shard. 0 if no such record is left.
     whole_since: u64,
 }
 

@@ -136,7 +136,7 @@ impl Monitor {
                     now,
                     &subject,
                     [from, to],
-                    String::new(),
+                    "",
                 ));
                 self.file().write_all(&event.encode().unwrap()).unwrap();
             }

@@ -34,7 +34,7 @@ const OUTBOX: usize = 4;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Message {
-    /// The sender answers requests. Older versions neither send this nor answer.
+    /// The sender answers requests. A monitor that does not send this is never asked.
     Hello,
     Ask {
         id: u64,

@@ -26,8 +26,8 @@ const BLOCK: usize = 1 << 16;
 /// One change of the open spans.
 #[derive(Serialize, Deserialize)]
 pub struct SpanChange {
-    /// The checksum of the snapshot that it continues. A crash or an older release can replace the
-    /// snapshot and leave the changes.
+    /// The checksum of the snapshot that it continues. The snapshot can be replaced while the
+    /// changes stay, as by a crash.
     pub snapshot: u32,
     pub ended: Vec<Span>,
     pub opened: Vec<Span>,

@@ -80,7 +80,7 @@ proptest! {
 }
 
 #[test]
-fn streamed_snapshot_has_the_format_of_earlier_releases() {
+fn streamed_snapshot_keeps_its_format() {
     let folder = tempfile::tempdir().unwrap();
     let racks: Vec<_> = (0..40_000).map(|host| Some(host % 3)).collect();
     let listing = members(&racks, 0);

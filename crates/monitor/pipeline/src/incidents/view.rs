@@ -22,7 +22,7 @@ use heartprobe_live::{
     verdicts::Verdict,
 };
 use heartprobe_verdicts::{
-    cause::{Cause, legacy},
+    cause::{Cause, CauseFacts},
     check_failure::FailedCheck,
     verdict::State,
 };
@@ -366,7 +366,7 @@ impl FleetView for LiveView<'_> {
         }
     }
 
-    fn obstacle(&self, host: TargetIndex) -> Option<String> {
+    fn obstacle(&self, host: TargetIndex) -> Option<CauseFacts> {
         let (target, verdict) = (
             self.overview.fleet.target(host)?,
             self.overview.verdict(host),
@@ -374,18 +374,19 @@ impl FleetView for LiveView<'_> {
         let on_the_way = target
             .address
             .and_then(|at| self.live.extensions.board::<Obstacles>().before(at.ip()));
+        let on_the_way = on_the_way.as_deref().map(CauseFacts::of_text);
         Some(on_the_way.unwrap_or_else(|| match verdict.state() {
             State::Unknown
                 if target.address.is_none()
                     && self.overview.fleet.class_of(target).needs_address() =>
             {
-                legacy::words(&Cause::NameUnresolved)
+                Cause::NameUnresolved.facts()
             }
-            State::Unknown => legacy::words(&verdict.bare_cause()),
+            State::Unknown => verdict.bare_cause().facts(),
             State::Pending | State::Critical => {
-                "never listed for long enough to be judged".to_owned()
+                CauseFacts::of_text("never listed for long enough to be judged")
             }
-            _ => "the monitor cannot receive all heartbeats".to_owned(),
+            _ => CauseFacts::of_text("the monitor cannot receive all heartbeats"),
         }))
     }
 

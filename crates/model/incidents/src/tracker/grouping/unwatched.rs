@@ -62,7 +62,7 @@ pub fn place(facts: &Facts<'_>, mut part: Decision, whole: &Decision) -> (Placem
     draft.total = draft.count;
     let obstacle = facts.step.view.obstacle(part.hosts[0]);
     let location = location(facts, &part.hosts, &whole.hosts);
-    (draft.cause, draft.facts) = explanation::unwatched(&location, &cause, obstacle.as_deref());
+    (draft.cause, draft.facts) = explanation::unwatched(&location, &cause, obstacle.as_ref());
     draft.add_tally(text::hosts(draft.count));
     (Placement::Open(draft.into()), part)
 }

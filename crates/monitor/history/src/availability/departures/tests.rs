@@ -48,7 +48,7 @@ fn downtime(hosts: &[&str], minutes: Range<u64>) -> [u64; 2] {
                 target: host.to_string().into(),
             });
             let mut record = |change, cause: &str| {
-                let event = PastEvent::with_text(1, time, &subject, change, cause.to_owned());
+                let event = PastEvent::with_text(1, time, &subject, change, cause);
                 bytes.extend(Record::Event(event).encode().unwrap());
             };
             match [minute.saturating_sub(1), minute].map(|minute| state(host, minute)) {

@@ -89,7 +89,7 @@ fn outage() -> Vec<u8> {
             target: host.to_string().into(),
         });
         let time = START + second * SECOND;
-        let event = PastEvent::with_text(id, time, &subject, change.map(Some), String::new());
+        let event = PastEvent::with_text(id, time, &subject, change.map(Some), "");
         Record::Event(event).encode().unwrap()
     });
     records.collect::<Vec<_>>().concat()

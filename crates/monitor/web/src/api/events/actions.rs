@@ -136,8 +136,8 @@ fn listed(record: HostAction) -> ListedEvent {
             service: record.service.as_deref().map(Box::from),
             from: None,
             to: None,
+            facts: CauseFacts::of_text(&record.text),
             cause: record.text.into(),
-            facts: CauseFacts::default(),
         },
         behind: false,
         action: Some(ListedAction {

@@ -1,6 +1,6 @@
 //! Every cause, summary, paging state and first step in one snapshot, to be read as a whole.
 //!
-//! The words after `stored:` and `label:` are a format that older releases parse, and never change.
+//! The words after `stored:` and `label:` are a format that other programs match, and never change.
 //! Accept other changes with `INSTA_UPDATE=always cargo xtask test all_sentences`.
 
 mod causes;
@@ -15,10 +15,13 @@ use heartprobe_incident_types::{
     paging::{Entry, Wait},
 };
 use heartprobe_live::testing::{incident, sample};
-use heartprobe_verdicts::cause::legacy;
+use heartprobe_verdicts::cause::{Cause, CauseFacts, CauseKind};
 use probe_common::index::TargetIndex;
 
-use heartprobe_history::PastEvent;
+use heartprobe_history::{
+    PastEvent,
+    record::{Record, decode},
+};
 use heartprobe_live::events::Subject;
 
 use super::first_step;
@@ -47,7 +50,7 @@ fn target(group: &str, name: &str) -> TargetId {
 
 fn cause_lines() -> Vec<String> {
     let lines = causes::all().into_iter().map(|cause| {
-        let (plain, stored) = (cause.to_string(), legacy::words(&cause));
+        let (plain, stored) = (cause.to_string(), cause.words());
         if plain == stored {
             format!("{plain}\n    stored: the same")
         } else {
@@ -189,11 +192,49 @@ fn all_sentences_read_as_approved() {
     insta::assert_snapshot!(sections.join("\n"));
 }
 
+fn event(cause: &Cause) -> PastEvent {
+    let host = Subject::Target(target("web", "web-1"));
+    PastEvent::new(1, 0, &host, [None; 2], cause)
+}
+
+fn after_disk(event: PastEvent) -> PastEvent {
+    match decode(&mut Record::Event(event).encode().unwrap()).0.pop() {
+        Some(Record::Event(event)) => event,
+        other => panic!("{other:?}"),
+    }
+}
+
 #[test]
 fn stored_causes_read_like_current_ones() {
     for cause in causes::all() {
-        let host = Subject::Target(target("web", "web-1"));
-        let event = PastEvent::new(1, 0, &host, [None; 2], &cause);
-        assert_eq!(event.explanation(), cause.to_string());
+        // With other words, nothing can come from parsing them.
+        let words = "other words".into();
+        let stored = after_disk(PastEvent {
+            cause: words,
+            ..event(&cause)
+        });
+        assert_eq!(stored.facts, cause.facts());
+        assert_eq!(stored.explanation(), cause.to_string());
+
+        let json = serde_json::to_string(&cause.facts()).unwrap();
+        let sent: CauseFacts = serde_json::from_str(&json).unwrap();
+        assert_eq!(sent, cause.facts(), "{json}");
+    }
+}
+
+#[test]
+fn facts_are_restored_from_the_stored_words() {
+    for cause in causes::released() {
+        let cause = cause.without_checks();
+        let stored = after_disk(PastEvent {
+            facts: CauseKind::Other.into(),
+            ..event(&cause)
+        });
+        // The words do not say which service died first.
+        let [read, expected] = [stored.facts, cause.facts()].map(|mut facts| {
+            facts.names.sort();
+            facts
+        });
+        assert_eq!(read, expected);
     }
 }

@@ -12,7 +12,16 @@ use heartprobe_verdicts::{
 
 use super::every;
 
+/// Returns the examples below, and a plain one for each further row of the table.
 pub fn all() -> Vec<Cause> {
+    let (mut causes, mut others) = (released(), Cause::examples());
+    others.retain(|other| causes.iter().all(|cause| cause.kind() != other.kind()));
+    causes.append(&mut others);
+    causes
+}
+
+/// Returns examples of the kinds that a record can have as words alone.
+pub fn released() -> Vec<Cause> {
     let router = IpAddr::from([10, 0, 0, 1]);
     let dead = |services: &[(&str, bool)]| {
         let services = services.iter().map(|&(name, has_failed)| DeadService {
@@ -31,58 +40,52 @@ pub fn all() -> Vec<Cause> {
             failure: CheckFailure::new(kind, number, b"pg_isready", output.as_bytes()),
         }])
     };
-    let mut causes = every! {
-        Cause::Checked(_) => [checked(CheckFailureKind::HttpStatus, 503, "disk is full")],
-        Cause::NoResult => [Cause::NoResult],
-        Cause::Renamed => [Cause::Renamed],
-        Cause::Answers => [Cause::Answers],
-        Cause::AnotherHost => [Cause::AnotherHost],
-        Cause::PortClosed => [Cause::PortClosed],
-        Cause::PingsUnsent => [Cause::PingsUnsent],
-        Cause::NameUnresolved => [Cause::NameUnresolved],
-        Cause::Beats => [Cause::Beats],
-        Cause::BeatsOverdue => [Cause::BeatsOverdue],
-        Cause::SessionEnded => [Cause::SessionEnded],
-        Cause::BeatsUnheard => [Cause::BeatsUnheard],
-        Cause::RestartAnnounced => [Cause::RestartAnnounced],
-        Cause::KnownAlive => [Cause::KnownAlive],
-        Cause::Removed => [Cause::Removed],
-        Cause::Discovered => [Cause::Discovered],
-        Cause::Late(_) => [Cause::Late(1_200)],
-        Cause::CpuLoad(_) => [Cause::CpuLoad(9_510)],
-        Cause::MemoryUsed(_) => [Cause::MemoryUsed(9_730)],
-        Cause::Missed(_) => [Cause::Missed(1), Cause::Missed(3)],
-        Cause::Rejected(..) => [Cause::Rejected(3, RejectionReason::Port, None)],
-        Cause::NoNeighbour(_) => [Cause::NoNeighbour(3)],
-        Cause::RepliesOverdue(_) => [Cause::RepliesOverdue(3)],
-        Cause::Failed(_) => [
-            Cause::Failed(redirected),
-            Cause::Failed(Failure::Status(404).into()),
-        ],
-        Cause::PingsBlocked(..) => [Cause::PingsBlocked(3, "app".into())],
-        Cause::ServiceSilent(_) => [Cause::ServiceSilent("postgres".into())],
-        Cause::ServicesDead(_) => [
-            dead(&[("app", false), ("cron", false), ("postgres", false)]),
-            dead(&[("nginx", true), ("app", false)]),
-        ],
-        Cause::HostSilent(_) => [Cause::HostSilent("postgres".into())],
-        Cause::ReachableFrom(..) => [Cause::ReachableFrom(1, 3)],
-        Cause::TooFewHeard(..) => [Cause::TooFewHeard(1, 3)],
-        Cause::TooFewJudge(..) => [Cause::TooFewJudge(1, 3)],
-        Cause::FailureReported(_) => [Cause::FailureReported("postgres".into())],
-        Cause::ReachedFrom(_) => [
-            Cause::ReachedFrom(["db-1", "web-7"].map(Arc::from).into()),
-            Cause::ReachedFrom(Arc::default()),
-        ],
-        Cause::Behind(_) => [Cause::Behind("tor-r7".into()), Cause::Behind("".into())],
-        Cause::MassFailure(_) => [Cause::MassFailure("".into())],
-        Cause::MaintenanceBegins(_) => [
-            Cause::MaintenanceBegins((None, "until each host is up: a new disk".into()).into()),
-        ],
-        Cause::MaintenanceEnds(_) => [Cause::MaintenanceEnds("a new disk".into())],
-        Cause::WrongKey(_) => [Cause::WrongKey(Cause::Missed(3).into())],
-        Cause::Traced(_) => [Cause::Traced((Cause::Missed(3), PathEnd::Host(router)).into())],
-    };
+    let mut causes = vec![
+        checked(CheckFailureKind::HttpStatus, 503, "disk is full"),
+        Cause::NoResult,
+        Cause::Renamed,
+        Cause::Answers,
+        Cause::AnotherHost,
+        Cause::PortClosed,
+        Cause::PingsUnsent,
+        Cause::NameUnresolved,
+        Cause::Beats,
+        Cause::BeatsOverdue,
+        Cause::SessionEnded,
+        Cause::BeatsUnheard,
+        Cause::RestartAnnounced,
+        Cause::KnownAlive,
+        Cause::Removed,
+        Cause::Discovered,
+        Cause::Late(1_200),
+        Cause::CpuLoad(9_510),
+        Cause::MemoryUsed(9_730),
+        Cause::Missed(1),
+        Cause::Missed(3),
+        Cause::Rejected(3, RejectionReason::Port, None),
+        Cause::NoNeighbour(3),
+        Cause::RepliesOverdue(3),
+        Cause::Failed(redirected),
+        Cause::Failed(Failure::Status(404).into()),
+        Cause::PingsBlocked(3, "app".into()),
+        Cause::ServiceSilent("postgres".into()),
+        dead(&[("app", false), ("cron", false), ("postgres", false)]),
+        dead(&[("nginx", true), ("app", false)]),
+        Cause::HostSilent("postgres".into()),
+        Cause::ReachableFrom(1, 3),
+        Cause::TooFewHeard(1, 3),
+        Cause::TooFewJudge(1, 3),
+        Cause::FailureReported("postgres".into()),
+        Cause::ReachedFrom(["db-1", "web-7"].map(Arc::from).into()),
+        Cause::ReachedFrom(Arc::default()),
+        Cause::Behind("tor-r7".into()),
+        Cause::Behind("".into()),
+        Cause::MassFailure("".into()),
+        Cause::MaintenanceBegins((None, "until each host is up: a new disk".into()).into()),
+        Cause::MaintenanceEnds("a new disk".into()),
+        Cause::WrongKey(Cause::Missed(3).into()),
+        Cause::Traced((Cause::Missed(3), PathEnd::Host(router)).into()),
+    ];
     let traced = |end| Cause::Traced((Cause::Missed(3), end).into());
     causes.extend(path_ends(router).into_iter().map(traced));
     causes.extend(RejectionReason::ALL.map(|reason| Cause::Rejected(3, reason, Some(router))));

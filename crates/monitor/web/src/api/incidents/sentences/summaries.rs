@@ -6,7 +6,10 @@ use heartprobe_incident_types::{
     explanation::{self, Explanation, Opening},
     text::Locale,
 };
-use heartprobe_verdicts::{cause::Cause, connection::Failure};
+use heartprobe_verdicts::{
+    cause::{Cause, CauseFacts},
+    connection::Failure,
+};
 use jiff::tz::TimeZone;
 
 use super::{crash_loop, every, target};
@@ -117,8 +120,11 @@ fn of_each_kind() -> Vec<Incident> {
         changed(site(kind, Opening::None, &[]), |incident| {
             if kind == Unwatched {
                 let headline = &mut incident.headline;
-                (headline.cause, headline.facts) =
-                    explanation::unwatched("site=fra", "unreachable", Some("tun0 is down"));
+                (headline.cause, headline.facts) = explanation::unwatched(
+                    "site=fra",
+                    "unreachable",
+                    Some(&CauseFacts::of_text("tun0 is down")),
+                );
             }
         })
     });

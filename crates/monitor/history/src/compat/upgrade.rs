@@ -5,12 +5,12 @@ use std::{fs, io, path::Path};
 
 use heartprobe_os::files::{remove_unfinished, replace};
 
-use super::files::dated_files;
+use crate::files::dated_files;
 
 const FILE: &str = "upgraded";
 
 /// Marks the end of the existing record in the folder `events`, unless that is marked already.
-pub(super) fn mark(events: &Path) -> io::Result<()> {
+pub(crate) fn mark(events: &Path) -> io::Result<()> {
     let file = events.with_file_name(FILE);
     if file.try_exists()? {
         return Ok(());
@@ -24,8 +24,8 @@ pub(super) fn mark(events: &Path) -> io::Result<()> {
     replace(&file, end.to_string().as_bytes(), 0o644)
 }
 
-/// Returns that end in [steady time](super::clock); 0 if there was no such record.
-pub(super) fn time(events: &Path) -> u64 {
+/// Returns that end in [steady time](crate::clock); 0 if there was no such record.
+pub(crate) fn time(events: &Path) -> u64 {
     let text = fs::read_to_string(events.with_file_name(FILE));
     text.ok().and_then(|text| text.parse().ok()).unwrap_or(0)
 }
