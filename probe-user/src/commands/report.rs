@@ -10,7 +10,6 @@ use heartprobe_values::{
     duration::rounded,
     table::{Alignment, write_table},
 };
-use heartprobe_verdicts::{cause::CauseFacts, compat};
 use heartprobe_web::api::csv::csv;
 
 use super::{
@@ -156,7 +155,7 @@ async fn print_as_csv(
             api.url
         );
     }
-    let known = |row: [String; 22]| std::array::from_fn(|column| row[column].clone());
+    let known = |row: [String; 23]| std::array::from_fn(|column| row[column].clone());
     let rows: Vec<[String; COLUMNS]> = report.csv_rows().map(known).collect();
     stdout::print(csv(&rows))?;
     Ok(Ok(()))
@@ -237,11 +236,7 @@ fn row(name: &str, target: Option<&str>, of: &AvailabilityReport) -> [String; 12
         percent(of.observed),
         budget.unwrap_or_default(),
         target
-            .and(
-                of.cause
-                    .as_deref()
-                    .map(|words| compat::complete(CauseFacts::default(), words).to_string()),
-            )
+            .and_then(|_| heartprobe_reports::compat::explanation(of))
             .unwrap_or_default(),
     ]
 }

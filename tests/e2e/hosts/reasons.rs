@@ -157,10 +157,13 @@ fn every_monitor_says_why_a_check_fails() {
         ("status", "app on web-3: timed out after 1 s"),
         ("targets", "app: connection refused"),
         ("services", "1 dead: app: cannot check: permission denied"),
+        ("events --csv", ",app: sh exited with 2"),
+        ("report", "app: sh exited with 2"),
+        ("report --csv", ",app: sh exited with 2"),
     ] {
         let output = cluster
             .namespace(1)
-            .enter(|| heartprobe().arg(command).output());
+            .enter(|| heartprobe().args(command.split(' ')).output());
         let output = String::from_utf8(output.unwrap().stdout).unwrap();
         assert!(output.contains(line), "{output}");
     }

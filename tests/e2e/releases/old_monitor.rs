@@ -182,9 +182,9 @@ fn events_of_an_old_monitor_are_printed() {
     }
     let [csv, _] = run(&url, "events --csv", 0);
     let rows = (1..=EVENTS).rev().map(|id| {
-        format!("2026-01-31T03:00:00.000Z,web,web-{id},,critical,dead,3 missed in a row")
+        format!("2026-01-31T03:00:00.000Z,web,web-{id},,critical,dead,3 missed in a row,")
     });
-    assert!(csv.starts_with("time,group,target,service,from,to,cause\n"));
+    assert!(csv.starts_with("time,group,target,service,from,to,cause,failed_checks\n"));
     assert!(csv.lines().skip(1).eq(rows), "{csv}");
     assert_eq!(run(&url, "events --csv --limit 5", 0)[0].lines().count(), 6);
 

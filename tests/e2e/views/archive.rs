@@ -1,5 +1,6 @@
 //! The archive, in a real PostgreSQL with TLS and a password.
 
+mod checks;
 mod repair;
 
 use std::{

@@ -6,9 +6,10 @@ use crate::{database::Database, error::ArchiveError};
 
 /// Step `n` leads from version `n` to the next. A released step never changes, and a new one only adds: clusters are upgraded one by
 /// one, so older monitors go on writing to a newer schema.
-const MIGRATIONS: [&str; 2] = [
+const MIGRATIONS: [&str; 3] = [
     include_str!("sql/schema-1.sql"),
     include_str!("sql/schema-2.sql"),
+    include_str!("sql/schema-3.sql"),
 ];
 
 /// The leaders of several clusters may start at once.

@@ -2,6 +2,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod compat;
 mod costs;
 mod network;
 mod query;

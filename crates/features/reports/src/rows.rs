@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use super::types::{AvailabilityReport, FleetReport, ScopeQuality, TargetAvailability};
 
-const HEAD: [&str; 22] = [
+const HEAD: [&str; 23] = [
     "group",
     "target",
     "availability",
@@ -27,11 +27,12 @@ const HEAD: [&str; 22] = [
     "pings_lost",
     "source",
     "destination",
+    "failed_checks",
 ];
 
 impl FleetReport {
     /// Returns the names of the columns, and then a row for each zone, group and target.
-    pub fn csv_rows(self) -> impl Iterator<Item = [String; 22]> {
+    pub fn csv_rows(self) -> impl Iterator<Item = [String; 23]> {
         let scopes = self.network.unwrap_or_default().scopes;
         let by_name = |name: fn(&ScopeQuality) -> Option<String>| -> HashMap<_, _> {
             scopes
@@ -66,7 +67,7 @@ impl FleetReport {
 
 pub(super) fn target_row(
     TargetAvailability { id, availability }: TargetAvailability,
-) -> [String; 22] {
+) -> [String; 23] {
     row([&id.group, &id.target, ""], availability, None)
 }
 
@@ -74,7 +75,7 @@ fn row(
     [group, target, zone]: [&str; 3],
     of: AvailabilityReport,
     quality: Option<&ScopeQuality>,
-) -> [String; 22] {
+) -> [String; 23] {
     let optional = |value: Option<f64>| value.map(|value| value.to_string()).unwrap_or_default();
     let count = |count: Option<u64>| count.map(|count| count.to_string()).unwrap_or_default();
     let endpoints = quality.and_then(|quality| quality.endpoints.as_ref());
@@ -101,5 +102,7 @@ fn row(
         count(quality.and_then(|quality| quality.pings_lost)),
         endpoints.map_or_else(String::new, |ends| ends.sources.join(" ")),
         endpoints.map_or_else(String::new, |ends| ends.destinations.join(" ")),
+        of.facts
+            .map_or_else(String::new, |facts| facts.failed_checks()),
     ]
 }

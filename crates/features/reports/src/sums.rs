@@ -199,11 +199,10 @@ pub(super) fn make(
     let in_zone = count_by(&outages, query.by.as_deref().unwrap_or_default());
     let row = |sum: Sum, incidents: usize| {
         let ahead = sum.current.saturating_mul(period.remaining);
-        let cause = sum.availability.cause;
+        let cause = sum.availability.cause.map(|cause| history.cause(cause));
         AvailabilityReport {
-            cause: cause.map(|cause| history.cause(cause).to_owned()),
             incidents: (incidents > 0 && sum.availability.outages > 0).then_some(incidents),
-            ..AvailabilityReport::new(sum.availability, ahead, query.objective)
+            ..AvailabilityReport::new(sum.availability, ahead, query.objective).with_cause(cause)
         }
     };
     let configured = history.numbers().fleet().groups.iter().filter(|group| {

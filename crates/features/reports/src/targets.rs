@@ -70,7 +70,7 @@ impl TargetSums {
         for cause in cohorts.iter().filter_map(|(sum, _)| sum.cause) {
             causes
                 .entry(cause)
-                .or_insert_with(|| history.cause(cause).to_owned());
+                .or_insert_with(|| history.cause(cause).clone());
         }
         let numbers = history.into_numbers();
         // The stable sort is faster here, because each cohort is a sorted run.
@@ -80,10 +80,8 @@ impl TargetSums {
             let ahead = if is_current { remaining } else { 0 };
             TargetAvailability {
                 id: numbers.id(number),
-                availability: AvailabilityReport {
-                    cause: sum.cause.map(|cause| causes[&cause].clone()),
-                    ..AvailabilityReport::new(sum, ahead, objective)
-                },
+                availability: AvailabilityReport::new(sum, ahead, objective)
+                    .with_cause(sum.cause.map(|cause| &causes[&cause])),
             }
         })
     }

@@ -1,9 +1,10 @@
 //! The parts of a report.
 
 use heartprobe_fleet::TargetId;
+use heartprobe_history::PastCause;
 use heartprobe_latency::{PeriodGraph, PingEndpoints};
 use heartprobe_live::incidents::report::IncidentReport;
-use heartprobe_verdicts::availability::Availability;
+use heartprobe_verdicts::{availability::Availability, cause::CauseFacts};
 use serde::{Deserialize, Serialize};
 
 /// What became of a window of time.
@@ -169,9 +170,15 @@ pub struct AvailabilityReport {
     pub mean_outage_seconds: Option<f64>,
     /// The longest outage, s.
     pub longest_outage_seconds: f64,
-    /// The cause of the longest outage.
+    /// The cause of the longest outage, in the stored words.
     #[serde(default)]
     pub cause: Option<String>,
+    /// That cause for people, with the reasons of failed checks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub explanation: Option<String>,
+    /// That cause for programs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub facts: Option<Box<CauseFacts>>,
     /// For how long it was in maintenance, s.
     #[serde(default)]
     pub maintenance_seconds: f64,
@@ -193,6 +200,16 @@ pub struct AvailabilityReport {
 }
 
 impl AvailabilityReport {
+    /// Adds the cause of the longest outage.
+    pub(crate) fn with_cause(self, cause: Option<&PastCause>) -> Self {
+        Self {
+            cause: cause.map(|cause| cause.words.to_string()),
+            explanation: cause.map(|cause| cause.facts.to_string()),
+            facts: cause.map(|cause| Box::new(cause.facts.clone())),
+            ..self
+        }
+    }
+
     /// Creates it without a cause. The budget also covers the time that is `ahead` in the period, ms.
     pub fn new(of: Availability, ahead: u64, objective: Option<f64>) -> Self {
         let seconds = |ms: u64| ms as f64 / 1_000.0;
@@ -209,6 +226,8 @@ impl AvailabilityReport {
             mean_outage_seconds: of.mean_outage().map(seconds),
             longest_outage_seconds: seconds(of.longest),
             cause: None,
+            explanation: None,
+            facts: None,
             incidents: None,
             maintenance_seconds: seconds(of.maintenance),
             unobserved_seconds: seconds(of.unobserved),

@@ -38,7 +38,8 @@ use heartprobe_storage::damage::Damage;
 use heartprobe_time::time_set::TimeSet;
 use heartprobe_verdicts::{
     availability::{Availability, BOOT_TIME, HistoryCoverage, StateChange, StateTimeline},
-    cause::CauseKind,
+    cause::{CauseFacts, CauseKind},
+    check_failure::FailedCheck,
     verdict::State,
 };
 use probe_common::index::TargetIndex;
@@ -66,6 +67,15 @@ const LEAD: u64 = 60_000;
 /// A host that is listed again within this time continues its outage, ms.
 const REST: u64 = 300_000;
 
+/// The cause of an outage.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PastCause {
+    /// Its [stored words](CauseFacts::words).
+    pub words: Box<str>,
+    /// Its facts.
+    pub facts: CauseFacts,
+}
+
 /// The states of every target that was configured during a window of time.
 #[derive(Debug)]
 pub struct FleetHistory {
@@ -82,10 +92,9 @@ pub struct FleetHistory {
     timelines: Timelines,
     /// If it is set, availability is that of this service, and not that of its hosts.
     service: Option<ServiceHistory>,
-    causes: Vec<Box<str>>,
-    cause_numbers: HashMap<Box<str>, u32>,
-    /// For each cause, the dead parent that it names.
-    dead_parents: Vec<Option<Box<str>>>,
+    causes: Vec<PastCause>,
+    /// By the words and the failed checks, which together are the whole cause.
+    cause_numbers: HashMap<(Box<str>, Vec<FailedCheck>), u32>,
     /// For each cause, when the dead parent that it names was in maintenance.
     planned: Vec<TimeSet>,
     /// The spans of membership that have ended, and all maintenance.
@@ -147,8 +156,10 @@ impl FleetHistory {
             numbers: TargetNumbers::new(whole.fleet.clone()),
             timelines: Timelines::default(),
             service: service.map(|name| ServiceHistory::new(name, &whole, snapshot)),
-            causes: vec![departures::CAUSE.into()],
-            dead_parents: vec![None],
+            causes: vec![PastCause {
+                words: departures::CAUSE.into(),
+                facts: CauseFacts::of_text(departures::CAUSE),
+            }],
             departures: HashMap::new(),
             hidden: HashMap::new(),
             resting: HashMap::new(),
@@ -302,11 +313,10 @@ impl FleetHistory {
         if lapse.is_some() || matches!(to, Some(State::Dead | State::Zombie)) {
             cause = *self
                 .cause_numbers
-                .entry(event.cause)
-                .or_insert_with_key(|cause| {
-                    self.causes.push(cause.clone());
-                    self.dead_parents
-                        .push(event.facts.dead_parent().map(Box::from));
+                .entry((event.cause, event.facts.checks.clone()))
+                .or_insert_with_key(|(words, _)| {
+                    let (words, facts) = (words.clone(), event.facts);
+                    self.causes.push(PastCause { words, facts });
                     self.causes.len() as u32 - 1
                 });
         }
@@ -396,7 +406,7 @@ impl FleetHistory {
         self.add_removed_before_roster();
         let past_of = |host| self.past_of(host);
         self.planned = cuts::planned(
-            &self.dead_parents,
+            self.causes.iter().map(|cause| cause.facts.dead_parent()),
             &self.numbers,
             &self.spans,
             self.now,
@@ -497,8 +507,8 @@ impl FleetHistory {
         &self.damage
     }
 
-    /// Returns the text of an [`Availability::cause`].
-    pub fn cause(&self, number: u32) -> &str {
+    /// Returns an [`Availability::cause`].
+    pub fn cause(&self, number: u32) -> &PastCause {
         &self.causes[number as usize]
     }
 

@@ -12,14 +12,13 @@ use crate::{cohorts::SpanIndex, names::TargetNumbers};
 
 /// Returns for each dead parent in `of_causes` when one of its windows covered its hosts.
 /// `past_of` returns when a host was added, and when it was down.
-pub(crate) fn planned(
-    of_causes: &[Option<Box<str>>],
+pub(crate) fn planned<'a>(
+    names: impl Iterator<Item = Option<&'a str>> + Clone,
     numbers: &TargetNumbers,
     spans: &SpanIndex,
     now: u64,
     past_of: impl Fn(TargetIndex) -> (u64, TimeSet),
 ) -> Vec<TimeSet> {
-    let names = of_causes.iter().map(Option::as_deref);
     let mut cuts: HashMap<_, _> = names.clone().map(|name| (name, Vec::new())).collect();
     let parents = numbers.known().filter(|&(name, number)| {
         cuts.contains_key(&Some(name)) && spans.timed_maintenance(number).next().is_some()

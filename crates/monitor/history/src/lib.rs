@@ -52,7 +52,7 @@ use heartprobe_time::time_set::TimeSet;
 use heartprobe_verdicts::verdict::State;
 
 pub use self::{
-    availability::{FleetHistory, outages::PastOutage},
+    availability::{FleetHistory, PastCause, outages::PastOutage},
     catch_up::HistoryTopic,
     cohorts::{Cohort, Labels, TargetPeriod},
     copies::add_copied_incidents,

@@ -23,7 +23,8 @@ use crate::paging::incidents::{FAST, json, printed};
 const CLUSTERS: &str = "SELECT left(cluster, 4), down FROM heartprobe.clusters ORDER BY 1";
 
 /// All that the views show of the history in the archive of an earlier release.
-const OLD_HISTORY: &str = "SELECT row::text FROM heartprobe.outages row WHERE cluster = 'old'
+const OLD_HISTORY: &str = "SELECT (cluster, group_name, target, labels, started, ended, planned, cause)::text
+    FROM heartprobe.outages WHERE cluster = 'old'
     UNION ALL SELECT row::text FROM heartprobe.incidents row WHERE cluster = 'old'
     UNION ALL SELECT row::text FROM heartprobe.daily_availability row WHERE cluster = 'old' ORDER BY 1";
 

@@ -17,6 +17,8 @@ pub(super) struct Outage {
     pub cause: String,
     /// Whether it began during maintenance.
     pub planned: bool,
+    /// Why the checks of its services failed, if that is known.
+    pub failed_checks: Option<String>,
 }
 
 /// What the local history and the database know.
@@ -74,6 +76,10 @@ pub(super) fn merge(
             .zip(local.iter().rposition(overlaps))
         {
             let new = &mut local[first];
+            // Only some monitors may have heard the agent.
+            if new.failed_checks.is_none() && new.cause == old.cause {
+                new.failed_checks.clone_from(&old.failed_checks);
+            }
             let knows_start =
                 old.started >= coverage.since && coverage.has_observed(old.started, new.started);
             if old.started <= new.started && !knows_start {
@@ -139,6 +145,7 @@ mod tests {
                 ended: end.checked_mul(1_000),
                 cause: String::new(),
                 planned: false,
+                failed_checks: None,
             };
             periods.iter().map(outage).collect()
         };
@@ -222,5 +229,30 @@ mod tests {
             true,
             &[(50, 60)],
         );
+    }
+
+    #[test]
+    fn stored_checks_stay_while_the_cause_does() {
+        let outage = |cause: &str, checks: Option<&str>| Outage {
+            started: 1_000,
+            ended: Some(9_000),
+            cause: cause.to_owned(),
+            planned: false,
+            failed_checks: checks.map(str::to_owned),
+        };
+        let coverage = UploadCoverage {
+            observed: std::iter::once(0..10_000).collect(),
+            since: 0,
+            archived: 10_000,
+        };
+        let stored = [outage("silent", Some("app: HTTP 503"))];
+        for (cause, checks, expected) in [
+            ("silent", None, Some("app: HTTP 503")),
+            ("silent", Some("app: HTTP 500"), Some("app: HTTP 500")),
+            ("missed", None, None),
+        ] {
+            let merged = merge(&stored, vec![outage(cause, checks)], true, &coverage);
+            assert_eq!(merged, [outage(cause, expected)]);
+        }
     }
 }

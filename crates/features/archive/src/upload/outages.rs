@@ -35,7 +35,7 @@ const STORED_HOSTS: &str = "
 /// believes that the cluster has few.
 const STORED: &str = "
     SELECT json_agg((
-        SELECT coalesce(json_agg(json_build_array(heartprobe_data.to_ms(started), heartprobe_data.to_ms(ended), cause, planned)
+        SELECT coalesce(json_agg(json_build_array(heartprobe_data.to_ms(started), heartprobe_data.to_ms(ended), cause, planned, failed_checks)
             ORDER BY started), '[]')
         FROM (SELECT * FROM heartprobe_data.outages WHERE cluster = $1 AND group_name = host ->> 0 AND target = host ->> 1
             ORDER BY started OFFSET 0) own
@@ -48,18 +48,19 @@ const STORED: &str = "
 const WRITE: &str = "
     WITH changes AS (
         SELECT * FROM jsonb_to_recordset($2::jsonb)
-            AS change (group_name text, target text, labels jsonb, started bigint, ended bigint, cause text, planned boolean, gone boolean)
+            AS change (group_name text, target text, labels jsonb, started bigint, ended bigint, cause text, planned boolean,
+                failed_checks text, gone boolean)
     ), removed AS (
         DELETE FROM heartprobe_data.outages WHERE ctid = ANY (ARRAY(
             SELECT (SELECT ctid FROM heartprobe_data.outages stored WHERE cluster = $1 AND stored.group_name = changes.group_name
                 AND stored.target = changes.target AND stored.started = heartprobe_data.from_ms(changes.started))
             FROM changes WHERE gone))
     )
-    INSERT INTO heartprobe_data.outages (cluster, group_name, target, labels, started, ended, cause, planned)
-    SELECT $1, group_name, target, labels, heartprobe_data.from_ms(started), heartprobe_data.from_ms(ended), cause, planned
+    INSERT INTO heartprobe_data.outages (cluster, group_name, target, labels, started, ended, cause, planned, failed_checks)
+    SELECT $1, group_name, target, labels, heartprobe_data.from_ms(started), heartprobe_data.from_ms(ended), cause, planned, failed_checks
     FROM changes WHERE NOT gone
     ON CONFLICT (cluster, target, group_name, started)
-        DO UPDATE SET ended = excluded.ended, cause = excluded.cause, planned = excluded.planned";
+        DO UPDATE SET ended = excluded.ended, cause = excluded.cause, planned = excluded.planned, failed_checks = excluded.failed_checks";
 
 /// A host in the local history.
 #[derive(Debug, Default)]
@@ -101,8 +102,9 @@ pub(super) fn collect(reading: &Reading<'_>) -> LocalOutages {
         let outages = outages.map(|outage| Outage {
             started: outage.time.start,
             ended: (!outage.is_open).then_some(outage.time.end),
-            cause: outage.cause.to_owned(),
+            cause: outage.cause.words.to_string(),
             planned: outage.is_planned,
+            failed_checks: Some(outage.cause.facts.failed_checks()).filter(|text| !text.is_empty()),
         });
         let outages: Vec<_> = outages.collect();
         // A host with events has a cohort of its own.

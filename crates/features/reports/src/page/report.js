@@ -31,7 +31,7 @@ const page = document.querySelector('#page');
 let last = { view: null, asked: 0, answer: null };
 
 /** @typedef {{ availability: ?number, outages: number, up_seconds: number, unknown_seconds: number, down_seconds: number, longest_outage_seconds: number, maintenance_seconds: number,
- *     observed: ?number, budget_left: ?number, budget_left_seconds: ?number, cause: ?string, incidents?: number }} Times */
+ *     observed: ?number, budget_left: ?number, budget_left_seconds: ?number, explanation?: string, incidents?: number }} Times */
 
 /**
  * Returns the period of a view as it was written. Older links have `month`.
@@ -170,7 +170,7 @@ function content({ since, until, time_zone: timeZone, missing, objective, total,
         length(times.down_seconds),
         length(times.maintenance_seconds),
         ...(objective ? [budget(times, length)] : []),
-        lasted(times.longest_outage_seconds) + (times.target && times.cause ? `: ${times.cause}` : ''),
+        lasted(times.longest_outage_seconds) + (times.target && times.explanation ? `: ${times.explanation}` : ''),
     ];
     const host = ({ group, target }) => element('a', { href: addressOf({ group, target }) }, target);
     const what = (incident) => [incidentLink(incident), symptom(incident, timeZone), time.format(new Date(incident.since))];

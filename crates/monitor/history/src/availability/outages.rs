@@ -5,7 +5,7 @@ use std::ops::Range;
 use heartprobe_time::time_set::TimeSet;
 use heartprobe_verdicts::{availability::HistoryCoverage, verdict::State};
 
-use super::FleetHistory;
+use super::{FleetHistory, PastCause};
 
 /// A time in which a target was down and never up. Gaps of the history and `unknown` verdicts do not interrupt it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -16,7 +16,7 @@ pub struct PastOutage<'a> {
     /// Whether the target has not been up since.
     pub is_open: bool,
     /// The cause of its longest part.
-    pub cause: &'a str,
+    pub cause: &'a PastCause,
     /// Whether it began during maintenance.
     pub is_planned: bool,
     /// How much of it counts as downtime, ms.

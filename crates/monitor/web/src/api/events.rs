@@ -35,7 +35,16 @@ const CSV_PART: usize = 50_000;
 const INVALID_CURSOR: &str = "expected next of the answer before";
 
 /// The names of the columns of [`csv_row`].
-pub const CSV_HEAD: [&str; 7] = ["time", "group", "target", "service", "from", "to", "cause"];
+pub const CSV_HEAD: [&str; 8] = [
+    "time",
+    "group",
+    "target",
+    "service",
+    "from",
+    "to",
+    "cause",
+    "failed_checks",
+];
 
 /// Some of the events, newest first.
 #[derive(Debug, Serialize, Deserialize)]
@@ -235,7 +244,7 @@ async fn list_events(
 }
 
 /// Returns the cells of an event.
-pub fn csv_row(event: &PastEvent) -> [String; 7] {
+pub fn csv_row(event: &PastEvent) -> [String; 8] {
     let name = |state: Option<State>| state.map_or("", State::name).to_owned();
     [
         humantime::format_rfc3339_millis(event.happened()).to_string(),
@@ -245,6 +254,7 @@ pub fn csv_row(event: &PastEvent) -> [String; 7] {
         name(event.from),
         name(event.to),
         event.cause.to_string(),
+        event.facts.failed_checks(),
     ]
 }
 
