@@ -1,7 +1,7 @@
 //! The cause of an incident of hosts, in the words of its label and in those for people.
 
 use heartprobe_verdicts::{
-    cause::{Cause, CauseFacts},
+    cause::{Cause, CauseFacts, CauseKind},
     host::AGENT,
 };
 
@@ -48,6 +48,15 @@ pub struct Explanation {
 }
 
 impl Opening {
+    /// Returns the kind of cause, if the opening names one.
+    fn kind(&self) -> Option<CauseKind> {
+        match self {
+            Self::Verdict(cause) => Some(cause.kind()),
+            Self::Behind(_) | Self::BehindOverdue(_) => Some(CauseKind::Behind),
+            _ => None,
+        }
+    }
+
     /// The label `cause` never changes these words, because silences and other monitors match them.
     fn label(&self) -> String {
         const OVERDUE: &str = "replies came after the timeout at first";
@@ -114,6 +123,7 @@ impl Explanation {
         let label = join([self.opening.label(), dead], CauseFacts::WRONG_KEY_WORDS);
         let plain = join(self.plain(&services), CauseFacts::WRONG_KEY);
         let facts = IncidentFacts {
+            kind: self.opening.kind(),
             lack: (self.opening == Opening::NoneUp).then_some(Lack::NoneWorking),
             wrong_key: self.wrong_key || has_key,
             named: is_named.then(|| label.clone()),
@@ -163,6 +173,7 @@ pub fn unwatched(
         None => format!("{location} {symptom}"),
     };
     let facts = IncidentFacts {
+        kind: obstacle.map(|obstacle| obstacle.kind),
         explanation: Some(write(obstacle.map(CauseFacts::to_string))),
         ..IncidentFacts::default()
     };

@@ -1,5 +1,6 @@
 //! What the cause of an incident says, as fields. Code reads these, and people read the text.
 
+use heartprobe_verdicts::cause::CauseKind;
 use jiff::{Timestamp, tz::TimeZone};
 use serde::{Deserialize, Serialize};
 
@@ -9,6 +10,9 @@ use crate::release::or_default;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct IncidentFacts {
+    /// For hosts that are down or unwatched: the kind of cause that most of them had when it opened.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kind: Option<CauseKind>,
     /// What a group lacks, if the incident says that too few of its hosts work.
     #[serde(
         deserialize_with = "or_default",

@@ -78,6 +78,7 @@ fn respond(overview: &Overview<'_>, found: Option<&SubjectReading<'_>>, name: &s
         "state": reading.verdict.state().name(),
         "since": humantime::format_rfc3339_millis(since).to_string(),
         "cause": reading.cause.to_string(),
+        "facts": reading.cause.facts(),
         "maintenance": reading.maintenance.map(|window| &window.reason),
         "paging": PagingReport::of(overview, reading.index),
     });

@@ -71,6 +71,8 @@ pub fn incident_event(
         labels: report.labels.clone(),
         to: state.into(),
         cause: report.summary.clone(),
+        explanation: None,
+        facts: None,
         since: report.since.clone(),
         incident: Some(Box::new(IncidentNotice {
             report,

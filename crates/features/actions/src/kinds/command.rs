@@ -7,6 +7,7 @@ use heartprobe_os::{
     simulation,
 };
 
+use heartprobe_verdicts::cause::CauseKind;
 use tokio::{io::AsyncWriteExt as _, process::Command, time::timeout};
 
 use crate::{
@@ -177,6 +178,11 @@ fn environment(event: &ActionEvent) -> Vec<(&'static str, String)> {
         ),
         ("HEARTPROBE_TO", event.to.name().to_owned()),
         ("HEARTPROBE_CAUSE", event.cause.clone()),
+        (
+            "HEARTPROBE_CAUSE_KIND",
+            event.cause_kind().map_or("", CauseKind::name).to_owned(),
+        ),
+        ("HEARTPROBE_EXPLANATION", event.explanation()),
         (
             "HEARTPROBE_TOKEN",
             event

@@ -4,9 +4,14 @@ use std::{collections::BTreeMap, net::IpAddr, sync::Arc, time::SystemTime};
 
 use heartprobe_fleet::{Fleet, ServiceId, Target, TargetId, label_texts};
 use heartprobe_live::{events::Subject, incidents::report::IncidentReport};
-use heartprobe_verdicts::{cause::Cause, verdict::State};
+use heartprobe_verdicts::{
+    cause::{Cause, CauseFacts, CauseKind},
+    verdict::State,
+};
 use probe_common::siphash::identity;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+mod compat;
 
 /// Whether a rule begins to act, or ends it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -71,6 +76,7 @@ impl From<State> for ReportedState {
 
 /// An order, with all that receivers may need. Its JSON is documented in `docs/actions.md`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct ActionEvent {
     /// The same in every attempt, so that receivers can detect duplicates.
     pub id: String,
@@ -93,8 +99,14 @@ pub struct ActionEvent {
     pub from: Option<ReportedState>,
     /// The state now.
     pub to: ReportedState,
-    /// Why, for people.
+    /// Why, in every wording that scripts may match. For an incident, its summary.
     pub cause: String,
+    /// Why, for people. An incident has its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub explanation: Option<String>,
+    /// Why, for scripts. An incident has its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub facts: Option<Box<CauseFacts>>,
     /// Since when it has been in this state, RFC 3339.
     pub since: String,
     /// When the rule decided, RFC 3339.
@@ -104,6 +116,24 @@ pub struct ActionEvent {
     /// For rules with `trigger: incidents`. Then `group` is empty, and `target` is the incident's id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub incident: Option<Box<IncidentNotice>>,
+}
+
+impl Serialize for ActionEvent {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        Self::serialize(self, to)
+    }
+}
+
+impl<'de> Deserialize<'de> for ActionEvent {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        let mut event = Self::deserialize(from)?;
+        if event.facts.is_none() && event.incident.is_none() {
+            let facts = compat::read_cause(&event.cause);
+            event.explanation = Some(facts.to_string());
+            event.facts = Some(Box::new(facts));
+        }
+        Ok(event)
+    }
 }
 
 /// An incident at the time of a message.
@@ -125,7 +155,7 @@ impl ActionEvent {
         let target = subject.target();
         let time = humantime::format_rfc3339_millis(time).to_string();
         let id = identity(&format!("{rule} {} {subject} {time}", action.name()));
-        Self {
+        let mut event = Self {
             id: format!("{id:016x}"),
             rule: rule.to_owned(),
             action,
@@ -139,11 +169,38 @@ impl ActionEvent {
             labels: BTreeMap::new(),
             from: None,
             to: ReportedState::Removed,
-            cause: Cause::Removed.to_string(),
+            cause: String::new(),
+            explanation: None,
+            facts: None,
             since: time.clone(),
             time,
             token: None,
             incident: None,
+        };
+        event.set_cause(Cause::Removed.facts());
+        event
+    }
+
+    /// Sets the cause of an order about a target or service, in all its forms.
+    pub fn set_cause(&mut self, facts: CauseFacts) {
+        self.cause = compat::both_wordings(&facts);
+        self.explanation = Some(facts.to_string());
+        self.facts = Some(Box::new(facts));
+    }
+
+    /// Returns the kind of its cause, or of its incident's cause if that has one.
+    pub fn cause_kind(&self) -> Option<CauseKind> {
+        match &self.incident {
+            Some(notice) => notice.report.facts.kind,
+            None => self.facts.as_ref().map(|facts| facts.kind),
+        }
+    }
+
+    /// Returns its cause or that of its incident, for people.
+    pub fn explanation(&self) -> String {
+        match &self.incident {
+            Some(notice) => notice.report.explanation(),
+            None => self.explanation.clone().unwrap_or_default(),
         }
     }
 

@@ -20,6 +20,8 @@ fn order(target: &str, action: ActionPhase, time: u64) -> ActionEvent {
         from: Some(State::Up.into()),
         to: State::Dead.into(),
         cause: String::new(),
+        explanation: Some(String::new()),
+        facts: Some(Box::default()),
         since: String::new(),
         time: time.to_string(),
         token: None,

@@ -4,7 +4,7 @@ use std::time::SystemTime;
 
 use heartprobe_live::{events::Subject, overview::Overview};
 use heartprobe_time::Moment;
-use heartprobe_verdicts::verdict::State;
+use heartprobe_verdicts::{cause::CauseFacts, verdict::State};
 
 use crate::{
     ActionEvent, ActionPhase, ActionRule, Orders, ReportedState,
@@ -89,21 +89,20 @@ impl<'a> OrderWriter<'a> {
         if let Some(known) = self.verdicts(overview).find(subject) {
             event = event.about(&overview.fleet, known.target);
             event.to = known.verdict.state().into();
-            event.cause = known.cause.to_string();
             let reason = self
                 .rule
                 .reason_for(&known)
                 .filter(|_| action == ActionPhase::Start);
             event.to = reason.unwrap_or(event.to);
-            match (event.to, known.maintenance, known.loss) {
+            event.set_cause(match (event.to, known.maintenance, known.loss) {
                 (ReportedState::Maintenance, Some(window), _) => {
-                    event.cause.clone_from(&window.reason);
+                    CauseFacts::of_text(&window.reason)
                 }
                 (ReportedState::Lossy, _, Some(loss)) => {
-                    event.cause = format!("loses {:.0} % of pings", 100.0 * loss);
+                    CauseFacts::of_text(&format!("loses {:.0} % of pings", 100.0 * loss))
                 }
-                _ => {}
-            }
+                _ => known.cause.facts(),
+            });
             let since = overview.time(known.verdict.since());
             event.since = humantime::format_rfc3339_millis(since).to_string();
         }
@@ -132,7 +131,7 @@ impl<'a> OrderWriter<'a> {
             event.rule,
             if self.rule.dry_run { " (dry run)" } else { "" },
             event.action.name(),
-            event.cause
+            event.explanation.as_ref().unwrap_or(&event.cause)
         );
         self.dropped += self.orders.add(event, self.now);
     }

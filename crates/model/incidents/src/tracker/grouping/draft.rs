@@ -7,7 +7,7 @@ use std::{
 };
 
 use heartprobe_incident_types::explanation::{Explanation, Opening};
-use heartprobe_verdicts::cause::Cause;
+use heartprobe_verdicts::cause::{Cause, CauseKind};
 use probe_common::index::TargetIndex;
 
 use super::parents;
@@ -163,7 +163,11 @@ fn full_cause(facts: &Facts<'_>, decision: &Decision, total: u32) -> (String, In
         dead_services,
         wrong_key: most_have(facts, &decision.hosts, Cause::has_wrong_key),
     };
-    explanation.write(MAX_NAMES)
+    let (label, mut stated) = explanation.write(MAX_NAMES);
+    if stated.kind.is_none() && decision.topic.kind.is_outage() {
+        stated.kind = most_common_kind(facts, &decision.hosts);
+    }
+    (label, stated)
 }
 
 /// Returns the beginning of the cause, and the dead services that it does not name.
@@ -199,12 +203,23 @@ fn reply_too_late(facts: &Facts<'_>, hosts: &[TargetIndex]) -> bool {
 
 /// Returns whether the causes of most of these hosts pass a test.
 fn most_have(facts: &Facts<'_>, hosts: &[TargetIndex], test: fn(&Cause) -> bool) -> bool {
-    const SAMPLES: usize = 100;
-    let sample = hosts.iter().step_by(hosts.len() / SAMPLES + 1);
+    let sample = sample(hosts);
     let causes = sample
         .clone()
         .filter_map(|&host| facts.step.view.cause(host));
     2 * causes.filter(test).count() > sample.len()
+}
+
+fn most_common_kind(facts: &Facts<'_>, hosts: &[TargetIndex]) -> Option<CauseKind> {
+    let causes = sample(hosts).filter_map(|&host| facts.step.view.cause(host));
+    let kinds: Vec<_> = causes.map(|cause| cause.kind()).collect();
+    let count = |kind: &CauseKind| kinds.iter().filter(|&other| other == kind).count();
+    kinds.iter().copied().max_by_key(count)
+}
+
+/// Returns up to 100 of these hosts, evenly spread.
+fn sample(hosts: &[TargetIndex]) -> impl ExactSizeIterator<Item = &TargetIndex> + Clone {
+    hosts.iter().step_by(hosts.len() / 100 + 1)
 }
 
 fn cause(facts: &Facts<'_>, decision: &Decision, total: u32) -> Option<Opening> {
