@@ -2,6 +2,7 @@
 
 mod alerts;
 mod balancers;
+mod causes;
 mod expiry;
 mod health;
 pub mod incidents;

@@ -152,6 +152,10 @@ async fn get_report(
         )),
         (_, AnswerFormat::Json) => {
             report.targets = targets.take(limit).collect();
+            let fleet = shared.web.exporter.live.whole_fleet();
+            for TargetAvailability { id, ambiguous, .. } in &mut report.targets {
+                *ambiguous = fleet.is_ambiguous(&id.group, &id.target);
+            }
             Ok(answer(&report))
         }
         (_, AnswerFormat::Csv) => {

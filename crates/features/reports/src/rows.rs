@@ -66,7 +66,9 @@ impl FleetReport {
 }
 
 pub(super) fn target_row(
-    TargetAvailability { id, availability }: TargetAvailability,
+    TargetAvailability {
+        id, availability, ..
+    }: TargetAvailability,
 ) -> [String; 23] {
     row([&id.group, &id.target, ""], availability, None)
 }

@@ -80,6 +80,7 @@ impl TargetSums {
             let ahead = if is_current { remaining } else { 0 };
             TargetAvailability {
                 id: numbers.id(number),
+                ambiguous: false,
                 availability: AvailabilityReport::new(sum, ahead, objective)
                     .with_cause(sum.cause.map(|cause| &causes[&cause])),
             }

@@ -148,6 +148,9 @@ pub struct TargetAvailability {
     /// Its group and its name.
     #[serde(flatten)]
     pub id: TargetId,
+    /// Whether another group has a target of this name.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ambiguous: bool,
     /// Its times.
     #[serde(flatten)]
     pub availability: AvailabilityReport,

@@ -18,6 +18,27 @@ pub struct TargetId {
     pub target: Arc<str>,
 }
 
+/// A target in a list that has no column for groups.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ShownTarget {
+    /// Its group and its name.
+    #[serde(flatten)]
+    pub id: TargetId,
+    /// Whether another group has a target of this name.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ambiguous: bool,
+}
+
+/// Its name, or `GROUP/TARGET` if that is ambiguous.
+impl fmt::Display for ShownTarget {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.ambiguous {
+            write!(f, "{}/", self.id.group)?;
+        }
+        f.write_str(&self.id.target)
+    }
+}
+
 /// A service on a target.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ServiceId {

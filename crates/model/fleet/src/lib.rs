@@ -70,7 +70,7 @@ pub use self::{
     difference::{FleetChange, difference},
     hash::mix,
     http::{HttpQuery, RedirectTls, TlsHandle},
-    id::{ServiceId, TargetId},
+    id::{ServiceId, ShownTarget, TargetId},
     identity::Identity,
     index::Index,
     labels::{LabelSet, LabelSets},

@@ -8,7 +8,7 @@ use std::sync::{
 use probe_common::index::TargetIndex;
 
 use super::{
-    Fleet, Group, TargetId,
+    Fleet, Group, ShownTarget, TargetId,
     numbers::{Numbers, hash},
 };
 
@@ -48,6 +48,19 @@ impl Fleet {
             name,
             groups.iter().map(|&group| &self.groups[group as usize]),
         )
+    }
+
+    /// Returns whether `name` alone could mean a target outside `group`.
+    pub fn is_ambiguous(&self, group: &str, name: &str) -> bool {
+        let namesakes = self.named(name).into_iter();
+        let mut namesakes = namesakes.filter_map(|index| self.target(index));
+        namesakes.any(|target| *self.group_of(target).name != *group)
+    }
+
+    /// Returns a target as people are shown it.
+    pub fn shown(&self, id: TargetId) -> ShownTarget {
+        let ambiguous = self.is_ambiguous(&id.group, &id.target);
+        ShownTarget { id, ambiguous }
     }
 
     /// Works like [`Self::named`], if only the `candidates` can have a target of that name.
@@ -124,6 +137,7 @@ mod tests {
             let expected = fleet.named_among(name, fleet.groups.iter());
             assert_eq!((found.len(), found), (count, expected), "{name}");
         }
+        assert!(fleet.is_ambiguous("g2", "tor-1") && !fleet.is_ambiguous("g2", "gw-1@10.0.2.3"));
         assert!(fleet.index.names.asked_groups.load(Relaxed) < 1_000);
     }
 }

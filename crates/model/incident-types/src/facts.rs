@@ -9,10 +9,14 @@ use crate::release::or_default;
 /// The facts behind the cause of an incident. Each field needs a default.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub struct IncidentFacts {
     /// For hosts that are down or unwatched: the kind of cause that most of them had when it opened.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kind: Option<CauseKind>,
+    /// Whether it is about one host, whose name another group also had when it opened.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub ambiguous: bool,
     /// What a group lacks, if the incident says that too few of its hosts work.
     #[serde(
         deserialize_with = "or_default",

@@ -250,6 +250,7 @@ impl Headline {
             id: self.id.clone(),
             scope: self.scope_text(),
             kind: Some(self.kind),
+            ambiguous: self.facts.ambiguous,
         }
     }
 }
@@ -519,4 +520,7 @@ pub struct Reference {
     /// Its kind.
     #[serde(default)]
     pub kind: Option<IncidentKind>,
+    /// Whether its scope is a host whose name another group also has.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ambiguous: bool,
 }

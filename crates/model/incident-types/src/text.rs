@@ -75,10 +75,7 @@ impl Locale {
     pub fn describe(&self, incident: &mut Incident, detail: &str, now: u64) {
         let has_dates = needs_dates(incident, now);
         let headline = &incident.headline;
-        let (scope, since) = (
-            subject(&headline.scope_text()),
-            self.start(headline, has_dates),
-        );
+        let (scope, since) = (headline.subject(), self.start(headline, has_dates));
         let repeats = repeats(incident);
         let mut tally = None;
         let mut summary = match (&headline.scope, incident.recovered, &repeats) {
@@ -219,7 +216,7 @@ impl Locale {
             let cause = cause.unwrap_or_else(|| headline.lasting_cause());
             return (format!("{cause}; {} unwatched {time}", hosts(count)), None);
         }
-        let subject = subject(&headline.scope_text());
+        let subject = headline.subject();
         let is_as_paged = incident.timeline.len() <= 1 && incident.recovered.is_none();
         // Hosts often join before Prometheus sends the first page, which still needs the total.
         let has_total = is_as_paged
@@ -274,13 +271,16 @@ impl Locale {
 }
 
 /// Returns the value of a `scope` label for people: `web-5` for `target=web/web-5`, and
-/// `app on web-5` for `service=web/web-5/app`.
-pub fn subject(scope: &str) -> String {
-    let without_group = |name| Some(scope.strip_prefix(name)?.split_once('/')?.1);
-    let service = without_group("service=").and_then(|path| path.rsplit_once('/'));
-    match service {
+/// `app on web-5` for `service=web/web-5/app`. An ambiguous name keeps its group.
+pub fn subject(scope: &str, is_ambiguous: bool) -> String {
+    let path = |name| {
+        let path = scope.strip_prefix(name)?;
+        let (_, without_group) = path.split_once('/')?;
+        Some(if is_ambiguous { path } else { without_group })
+    };
+    match path("service=").and_then(|path| path.rsplit_once('/')) {
         Some((host, service)) => format!("{service} on {host}"),
-        None => without_group("target=").unwrap_or(scope).to_owned(),
+        None => path("target=").unwrap_or(scope).to_owned(),
     }
 }
 
@@ -435,7 +435,7 @@ fn afterword(incident: &Incident, is_for_note: bool) -> Vec<String> {
         let name = if is_for_note {
             next.scope.clone()
         } else {
-            subject(&next.scope)
+            subject(&next.scope, next.ambiguous)
         };
         match next.kind.filter(|&kind| kind != incident.headline.kind) {
             Some(kind) => format!("{name} ({})", kind.name()),
@@ -464,6 +464,11 @@ fn afterword(incident: &Incident, is_for_note: bool) -> Vec<String> {
 }
 
 impl Headline {
+    /// Returns its scope for people.
+    pub fn subject(&self) -> String {
+        subject(&self.scope_text(), self.facts.ambiguous)
+    }
+
     /// Adds how many hosts of the scope are down in all. For one host that is its group.
     #[doc(hidden)]
     pub fn add_total(&mut self, down: u32, total: u32) {

@@ -46,7 +46,7 @@ fn facts(incident: &IncidentDetail, now: &ZonedDateTime) -> Vec<[String; 2]> {
     let references = |all: &[Reference]| {
         let all = all
             .iter()
-            .map(|one| format!("{} ({})", subject(&one.scope), one.id));
+            .map(|one| format!("{} ({})", subject(&one.scope, one.ambiguous), one.id));
         Some(all.collect::<Vec<_>>().join(", "))
     };
     let parent = evidence.parent.as_ref().map(|parent| {

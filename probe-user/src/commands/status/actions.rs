@@ -15,7 +15,7 @@ pub(super) fn notes(fleet: &FleetSummary) -> impl Iterator<Item = String> {
         .flatten()
         .filter_map(|note| Some(note.as_str()?.to_owned()));
     let drained = fleet.up_but_drained.as_ref().map(|drained| {
-        let names: Vec<_> = drained.targets.iter().map(|id| &*id.target).collect();
+        let names: Vec<_> = drained.targets.iter().map(ToString::to_string).collect();
         let more = match drained.count.saturating_sub(names.len()) {
             0 => String::new(),
             more => format!(" and {} more", number(more as u32)),

@@ -5,10 +5,9 @@ mod compat;
 use std::time::{Duration, Instant, SystemTime};
 
 use heartprobe_fleet::TargetId;
-use heartprobe_history::PastEvent;
 use heartprobe_web::api::{
     delays::DelayReport,
-    events::EventPage,
+    events::{EventPage, ListedEvent},
     states::FleetStates,
     summary::FleetSummary,
     target::TargetDetail,
@@ -108,7 +107,7 @@ pub struct TopAnswer {
     /// The groups' round-trip times and loss; `None` from an older monitor.
     pub delays: Option<DelayReport>,
     /// The last events, newest first.
-    pub events: Vec<PastEvent>,
+    pub events: Vec<ListedEvent>,
     /// The target whose details are shown.
     pub opened: Option<TargetDetail>,
 }
@@ -126,7 +125,7 @@ struct LastAnswers {
 struct LastEvents {
     filters: String,
     asked: Option<Instant>,
-    events: Vec<PastEvent>,
+    events: Vec<ListedEvent>,
 }
 
 /// Sends an answer each second, and at once when the user looks at something else.
@@ -255,7 +254,7 @@ fn event_filters(wanted: &TopQuery) -> String {
 }
 
 impl LastEvents {
-    async fn read(&mut self, api: &ApiClient, filters: String) -> anyhow::Result<Vec<PastEvent>> {
+    async fn read(&mut self, api: &ApiClient, filters: String) -> anyhow::Result<Vec<ListedEvent>> {
         if self.filters != filters {
             *self = Self {
                 filters,
@@ -268,11 +267,14 @@ impl LastEvents {
             ("limit", Some(LISTED.to_string())),
             ("since", since.map(|age| format!("{}s", age.as_secs()))),
         ]);
-        let page: EventPage = api
+        let page: EventPage<ListedEvent> = api
             .get(&format!("events?{limits}&{}", self.filters))
             .await?;
-        let newest = self.events.first().map_or(0, |event| event.id);
-        let new = page.events.into_iter().filter(|event| event.id > newest);
+        let newest = self.events.first().map_or(0, |listed| listed.event.id);
+        let new = page
+            .events
+            .into_iter()
+            .filter(|listed| listed.event.id > newest);
         self.events.splice(..0, new);
         self.events.truncate(LISTED);
         self.asked = Some(begin);

@@ -143,15 +143,19 @@ fn sign(state: State) -> &'static str {
 
 /// Draws the last events, newest first, with the cursor if keys move it.
 pub fn draw_events(frame: &mut Frame<'_>, area: Rect, answer: &TopAnswer, cursor: Option<usize>) {
-    let subjects = answer.events.iter().map(|event| match &event.service {
-        Some(service) => format!("{} {service}", event.target),
-        None => event.target.to_string(),
+    let subjects = answer.events.iter().map(|listed| {
+        let event = &listed.event;
+        let group = listed.ambiguous.then(|| format!("{}/", event.group));
+        let service = event.service.as_ref().map(|service| format!(" {service}"));
+        let [group, service] = [group, service].map(Option::unwrap_or_default);
+        format!("{group}{}{service}", event.target)
     });
     let subjects: Vec<_> = subjects.collect();
     let subject_width = widest(subjects.iter(), NAME);
     let widths = [AGE, subject_width, 2 * STATE + 1];
     let rest = rest(area, &widths);
-    let rows = answer.events.iter().zip(&subjects).map(|(event, subject)| {
+    let events = answer.events.iter().map(|listed| &listed.event);
+    let rows = events.zip(&subjects).map(|(event, subject)| {
         let age = answer.at.duration_since(event.happened());
         let [from, to] = [event.from, event.to].map(|state| state.map_or("-", State::name));
         Row::new([

@@ -291,7 +291,7 @@ impl TopView {
         let groups: Vec<_> = groups.map(|group| group.group.clone()).collect();
         let targets = answer.targets.targets.iter();
         let targets: Vec<_> = targets.map(|target| target.id.clone()).collect();
-        let events: Vec<_> = answer.events.iter().map(|event| event.id).collect();
+        let events: Vec<_> = answer.events.iter().map(|listed| listed.event.id).collect();
         self.groups.step(lines(TopList::Groups), &groups);
         self.targets.step(lines(TopList::Targets), &targets);
         // The events of an opened target are another list.
@@ -315,7 +315,10 @@ impl TopView {
             TopList::Targets if answer.query.text != self.query.text => {}
             TopList::Targets => self.query.opened.clone_from(&self.targets.item),
             TopList::Events => {
-                let event = answer.events.get(self.events.line);
+                let event = answer
+                    .events
+                    .get(self.events.line)
+                    .map(|listed| &listed.event);
                 self.query.opened = event.map(|event| TargetId {
                     group: (*event.group).into(),
                     target: (*event.target).into(),

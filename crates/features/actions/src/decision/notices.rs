@@ -385,6 +385,7 @@ mod tests {
             (ended.affected, ended.headline.ended) = (0, Some(1));
             (next.affected, next.headline.is_of_follower) = (1, true);
             ended.successors.push(heartprobe_incidents::Reference {
+                ambiguous: false,
                 id: "twin-of-b".into(),
                 scope: next.headline.scope_text(),
                 kind: None,

@@ -7,7 +7,7 @@ import { incidentLink, symptom } from './incidents.js';
 import { QUALITY_COLUMNS, isDrawable, largeGraph, quality, siteFigures, smallGraphs } from './report-network.js';
 import { PERIODS, PeriodError, readPeriod } from './report-period.js';
 import { list, table } from './table.js';
-import { duration, element, number, showParts } from './text.js';
+import { duration, element, hostName, number, showParts } from './text.js';
 import { LOCAL_ZONE } from './time-zone.js';
 
 /** How many hosts are listed. */
@@ -172,7 +172,7 @@ function content({ since, until, time_zone: timeZone, missing, objective, total,
         ...(objective ? [budget(times, length)] : []),
         lasted(times.longest_outage_seconds) + (times.target && times.explanation ? `: ${times.explanation}` : ''),
     ];
-    const host = ({ group, target }) => element('a', { href: addressOf({ group, target }) }, target);
+    const host = ({ group, target, ambiguous }) => element('a', { href: addressOf({ group, target }) }, hostName({ group, target, ambiguous }));
     const what = (incident) => [incidentLink(incident), symptom(incident, timeZone), time.format(new Date(incident.since))];
     const cost = ({ incident, host_seconds: seconds }) => [...what(incident), summed(seconds)];
     const degradation = (incident) => [...what(incident), incident.until ? lasted((Date.parse(incident.until) - Date.parse(incident.since)) / 1e3) : 'not over'];

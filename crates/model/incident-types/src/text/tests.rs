@@ -86,7 +86,17 @@ fn subject_names_the_host_and_the_service() {
         "rack=r7",
     ];
     assert_eq!(
-        scopes.map(subject),
+        scopes.map(|scope| subject(scope, false)),
         ["web-5", "app on web-5", "a/b", "service=app", "rack=r7"]
+    );
+    assert_eq!(
+        scopes.map(|scope| subject(scope, true)),
+        [
+            "web/web-5",
+            "app on web/web-5",
+            "web/a/b",
+            "service=app",
+            "rack=r7"
+        ]
     );
 }

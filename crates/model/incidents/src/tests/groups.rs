@@ -38,6 +38,27 @@ fn elastic_group_pages_only_below_its_minimum() {
 }
 
 #[test]
+fn ambiguous_names_have_their_group_in_pages_but_not_in_the_label() {
+    let fleet = changed(&with_ldap(0..30), |fleet| {
+        fleet.targets[3].as_mut().unwrap().name = Name::Given("2500".into());
+    });
+    let mut trial = Trial::new(&fleet);
+    trial.kill([1_000, 2_500], MINUTE);
+    trial.kill([3], 120 * MINUTE);
+    trial.kill([50], 240 * MINUTE);
+    assert_eq!(
+        trial.run_until(DAY).pages(),
+        [
+            "group=all: 2 of 2,970 hosts down; affected: 1000 and all/2500",
+            "ldap/2500: down",
+            "50: down"
+        ]
+    );
+    let label = trial.opened[0].1.headline.lasting_cause();
+    assert_eq!(label, "namely 1000 and 2500");
+}
+
+#[test]
 fn empty_group_pages_unless_it_may_be_empty() {
     for (fleet, expected) in [
         (with_ldap(0..30), "15 none_up group=ldap"),

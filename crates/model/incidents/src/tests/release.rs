@@ -103,7 +103,7 @@ fn passed_on_by_older_release(headline: &Headline) -> Headline {
 pub fn assert_words_give_the_facts(headline: &Headline) {
     let mut expected = headline.clone();
     (expected.facts.explanation, expected.facts.tally) = (None, None);
-    expected.facts.kind = None;
+    (expected.facts.kind, expected.facts.ambiguous) = (None, false);
     assert_eq!(passed_on_by_older_release(headline), expected);
 }
 

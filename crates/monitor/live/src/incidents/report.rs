@@ -113,7 +113,7 @@ impl<'de> Deserialize<'de> for IncidentReport {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         let mut report = Self::deserialize(from)?;
         if report.subject.is_empty() {
-            report.subject = text::subject(&report.scope);
+            report.subject = text::subject(&report.scope, report.facts.ambiguous);
         }
         if report.facts.are_missing {
             let is_of_group = report.kind == IncidentKind::Down && report.is_without_hosts();
@@ -190,7 +190,7 @@ impl From<&Incident> for IncidentReport {
             id: headline.id.clone(),
             kind: headline.kind,
             scope: headline.scope_text(),
-            subject: text::subject(&headline.scope_text()),
+            subject: headline.subject(),
             severity: headline.severity,
             affected: incident.affected,
             peak: incident.peak,

@@ -2,7 +2,7 @@
 
 use std::time::UNIX_EPOCH;
 
-use heartprobe_fleet::TargetId;
+use heartprobe_fleet::ShownTarget;
 use heartprobe_live::{action_reports::ActionEffect, overview::Overview};
 use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
@@ -16,7 +16,7 @@ pub struct DrainedHosts {
     /// How many there are.
     pub count: usize,
     /// The first ten.
-    pub targets: Vec<TargetId>,
+    pub targets: Vec<ShownTarget>,
 }
 
 impl DrainedHosts {
@@ -36,7 +36,7 @@ impl DrainedHosts {
         let named = named.filter_map(|&index| Some(fleet.id_of(fleet.target(index)?)));
         (!drained.is_empty()).then(|| Self {
             count: drained.len(),
-            targets: named.collect(),
+            targets: named.map(|id| fleet.shown(id)).collect(),
         })
     }
 }

@@ -63,7 +63,7 @@ pub struct EventPage<E = PastEvent> {
 }
 
 /// An event with the fields that only the list has.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ListedEvent {
     /// The event. A step of an action has the id 0 and no states.
     #[serde(flatten)]
@@ -71,6 +71,9 @@ pub struct ListedEvent {
     /// Whether the host became `unknown` behind a dead parent.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub behind: bool,
+    /// Whether another group has a target of this name.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ambiguous: bool,
     /// Set if it is a step of an action.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub action: Option<ListedAction>,
@@ -80,6 +83,7 @@ impl From<PastEvent> for ListedEvent {
     fn from(event: PastEvent) -> Self {
         Self {
             behind: event.to == Some(State::Unknown) && event.facts.kind == CauseKind::Behind,
+            ambiguous: false,
             event,
             action: None,
         }
@@ -203,7 +207,14 @@ async fn list_events(
         let PageSize(limit) = query.limit.unwrap_or_default();
         let has_additions = query.additions;
         // While the disk fails, those in memory are better than none.
-        let (events, next) = find_page(&shared, &query, limit).await;
+        let (mut events, next) = find_page(&shared, &query, limit).await;
+        let fleet = shared.web.exporter.live.whole_fleet();
+        for ListedEvent {
+            event, ambiguous, ..
+        } in &mut events
+        {
+            *ambiguous = !event.is_maintenance() && fleet.is_ambiguous(&event.group, &event.target);
+        }
         let begins = match next {
             Ok(None) if has_additions => read_history(&shared, history::beginning).await.ok(),
             Err(problem) if has_additions => return problem.into_response(),

@@ -84,6 +84,9 @@ pub struct IncidentMember {
     /// Its group and its name.
     #[serde(flatten)]
     pub id: TargetId,
+    /// Whether another group has a target of this name.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ambiguous: bool,
     /// Its state now; `null`: it is no longer configured.
     pub state: Option<State>,
     /// Whether it is `unknown` behind a dead parent.
@@ -319,6 +322,7 @@ async fn get_incident(
             .and_then(|index| overview.target(index));
         IncidentMember {
             id: id.clone(),
+            ambiguous: overview.fleet.is_ambiguous(&id.group, &id.target),
             state: known.as_ref().map(|known| known.verdict.state()),
             behind: known
                 .as_ref()

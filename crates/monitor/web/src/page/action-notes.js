@@ -2,7 +2,7 @@
 
 import { addressOf } from './address.js';
 import { ask } from './api.js';
-import { element, number, update } from './text.js';
+import { element, hostName, number, update } from './text.js';
 import { clockTime } from './time-zone.js';
 
 /** @typedef {{ rule: string, effect: string, since?: string, last?: string, repeated?: boolean, text: string }} Action */
@@ -65,7 +65,7 @@ export async function showDrained(isWanted) {
  */
 function sentence({ count, targets }) {
     // The inferred type of `addressOf` requires every part of a view.
-    const links = targets.flatMap((host) => [', ', element('a', { href: addressOf(/** @type {any} */ (host)) }, host.target)]);
+    const links = targets.flatMap((host) => [', ', element('a', { href: addressOf(/** @type {any} */ (host)) }, hostName(host))]);
     const more = count > targets.length ? ` and ${number(count - targets.length)} more` : '';
     return element('span', {}, element('b', {}, count === 1 ? '1 host is' : `${number(count)} hosts are`, ' up but drained'), ': ', ...links.slice(1), more);
 }

@@ -3,7 +3,7 @@
 import { addressOf } from './address.js';
 import { lastEvents } from './events.js';
 import { stateAfter, stateMark } from './states.js';
-import { element, since, update } from './text.js';
+import { element, hostName, since, update } from './text.js';
 
 const table = document.querySelector('#changes tbody');
 
@@ -22,13 +22,14 @@ export function showChanges(events) {
     );
 }
 
-function row({ time, group, target, service, from, to, explanation, facts, behind }) {
+function row({ time, group, target, service, from, to, explanation, facts, behind, ambiguous }) {
     if (!group) {
         const hosts = element('a', { href: addressOf({ page: 'maintenance' }) }, target);
         const cells = [hosts, facts.kind === 'maintenance_ends' ? 'maintenance has ended' : 'maintenance begins', since({ since: time })];
         return element('tr', { title: explanation }, ...cells.map((cell) => element('td', {}, cell)));
     }
-    const name = element('a', { href: addressOf({ group, target }) }, service ? `${service} on ${target}` : target);
+    const host = hostName({ group, target, ambiguous });
+    const name = element('a', { href: addressOf({ group, target }) }, service ? `${service} on ${host}` : host);
     const cells = [name, from === to ? 'traced' : to ? stateMark(stateAfter({ to, behind })) : 'removed', since({ since: time })];
     return element('tr', { title: explanation }, ...cells.map((cell) => element('td', {}, cell)));
 }

@@ -9,7 +9,7 @@ import { incidentLink, severityMark, subjectOf, symptom } from './incidents.js';
 import { smokeSignature } from './smoke.js';
 import { shownState, stateMark } from './states.js';
 import { list, table } from './table.js';
-import { element, number, showParts, since } from './text.js';
+import { element, hostName, number, showParts, since } from './text.js';
 
 const page = document.querySelector('#page');
 
@@ -65,7 +65,7 @@ function facts(incident) {
         ['Rule', incident.reason && `${incident.rule}: ${incident.reason}`],
         ['Since', since(incident)],
         ['Until', until && since({ since: until })],
-        ['Parent that failed', parent && element('span', {}, hostLink(parent), `, with ${number(behind)} hosts behind it`)],
+        ['Parent that failed', parent && element('span', {}, hostLink(incident.members.find(({ group, target }) => group === parent.group && target === parent.target) ?? parent), `, with ${number(behind)} hosts behind it`)],
         ['Trace', path],
         ['Elsewhere', elsewhere?.[1] > 0 && `${number(elsewhere[0])} of ${number(elsewhere[1])} hosts had the same symptom when it opened`],
         ['Grew out of', links(follows)],
@@ -104,11 +104,11 @@ function membersTitle({ members, peak }) {
 }
 
 /**
- * @param {{ group: string, target: string }} host
+ * @param {{ group: string, target: string, ambiguous?: boolean }} host
  * @returns {HTMLElement}
  */
-function hostLink({ group, target }) {
-    return element('a', { href: addressOf({ group, target }) }, target);
+function hostLink({ group, target, ambiguous }) {
+    return element('a', { href: addressOf({ group, target }) }, hostName({ group, target, ambiguous }));
 }
 
 /**

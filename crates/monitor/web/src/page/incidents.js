@@ -43,11 +43,12 @@ export function severityMark({ severity, until, ended, withdrawn, continued, end
 
 /**
  * Returns what an incident is about, such as `app on web-5`, `web-5` or `rack=r7`.
- * @param {{ scope: string, subject?: string }} incident A reference to an incident has only its scope.
+ * @param {{ scope: string, subject?: string, ambiguous?: boolean }} incident A reference to an incident has no subject.
  * @returns {string}
  */
-export function subjectOf({ scope, subject }) {
-    const [, kind, path] = scope.match(/^(target|service)=[^/]*\/(.+)/s) ?? [];
+export function subjectOf({ scope, subject, ambiguous }) {
+    const [, kind, group, name] = scope.match(/^(target|service)=([^/]*\/)(.+)/s) ?? [];
+    const path = ambiguous ? group + name : name;
     const end = path?.lastIndexOf('/');
     return subject || (kind === 'service' ? `${path.slice(end + 1)} on ${path.slice(0, end)}` : path ?? scope);
 }

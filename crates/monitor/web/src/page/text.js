@@ -86,3 +86,12 @@ export function updateAges() {
         age.textContent = duration((Date.now() - age.dataset.since) / 1000);
     }
 }
+
+/**
+ * Returns the name of a host, with its group if another group has that name too.
+ * @param {{ group: string, target: string, ambiguous?: boolean }} host
+ * @returns {string}
+ */
+export function hostName({ group, target, ambiguous }) {
+    return ambiguous ? `${group}/${target}` : target;
+}

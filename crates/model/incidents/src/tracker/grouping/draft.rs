@@ -1,11 +1,13 @@
 //! Writes the headline of a new incident of hosts.
 
 use std::{
+    cell::Cell,
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
     time::Duration,
 };
 
+use heartprobe_fleet::TargetId;
 use heartprobe_incident_types::explanation::{Explanation, Opening};
 use heartprobe_verdicts::cause::{Cause, CauseKind};
 use probe_common::index::TargetIndex;
@@ -83,7 +85,7 @@ pub fn headline(facts: &Facts<'_>, decision: &Decision) -> Headline {
             .clone()
             .map(|service| ("service".to_owned(), service)),
     );
-    let (cause, stated) = match (pattern.ticket(), measured) {
+    let (cause, mut stated) = match (pattern.ticket(), measured) {
         (Some(ticket), _) => (ticket.to_owned(), IncidentFacts::default()),
         (None, Some(measured)) => {
             let stated = IncidentFacts {
@@ -94,6 +96,7 @@ pub fn headline(facts: &Facts<'_>, decision: &Decision) -> Headline {
         }
         (None, None) => full_cause(facts, decision, total),
     };
+    stated.ambiguous = matches!(scope, IncidentScope::Target(id) if facts.fleet.is_ambiguous(&id.group, &id.target));
     let symptoms = hosts.iter().filter_map(|&host| facts.clocks.symptom(host));
     let times = symptoms
         .map(|symptom| symptom.since)
@@ -156,14 +159,32 @@ fn replaced(facts: &Facts<'_>, decision: &Decision) -> u32 {
     new.take(decision.removed.len()).count() as u32
 }
 
+/// Returns how a host is named in a cause.
+type Naming<'a> = &'a dyn Fn(TargetId) -> String;
+
 fn full_cause(facts: &Facts<'_>, decision: &Decision, total: u32) -> (String, IncidentFacts) {
-    let (opening, dead_services) = cause_with_services(facts, decision, total);
-    let explanation = Explanation {
-        opening,
-        dead_services,
-        wrong_key: most_have(facts, &decision.hosts, Cause::has_wrong_key),
+    let wrong_key = most_have(facts, &decision.hosts, Cause::has_wrong_key);
+    let write = |naming: Naming<'_>| {
+        let (opening, dead_services) = cause_with_services(facts, decision, total, naming);
+        let explanation = Explanation {
+            opening,
+            dead_services,
+            wrong_key,
+        };
+        explanation.write(MAX_NAMES)
     };
-    let (label, mut stated) = explanation.write(MAX_NAMES);
+    let has_groups = Cell::new(false);
+    let (mut label, mut stated) = write(&|id| {
+        let shown = facts.fleet.shown(id);
+        has_groups.set(has_groups.get() || shown.ambiguous);
+        shown.to_string()
+    });
+    // Only people get the groups, because silences match the label.
+    if has_groups.get() {
+        let explanation = stated.explanation;
+        (label, stated) = write(&|id| id.target.to_string());
+        stated.explanation = explanation;
+    }
     if stated.kind.is_none() && decision.topic.kind.is_outage() {
         stated.kind = most_common_kind(facts, &decision.hosts);
     }
@@ -175,8 +196,9 @@ fn cause_with_services(
     facts: &Facts<'_>,
     decision: &Decision,
     total: u32,
+    naming: Naming<'_>,
 ) -> (Opening, Vec<String>) {
-    let cause = cause(facts, decision, total).unwrap_or(Opening::None);
+    let cause = cause(facts, decision, total, naming).unwrap_or(Opening::None);
     let owed = decision
         .hosts
         .iter()
@@ -222,16 +244,21 @@ fn sample(hosts: &[TargetIndex]) -> impl ExactSizeIterator<Item = &TargetIndex> 
     hosts.iter().step_by(hosts.len() / 100 + 1)
 }
 
-fn cause(facts: &Facts<'_>, decision: &Decision, total: u32) -> Option<Opening> {
+fn cause(
+    facts: &Facts<'_>,
+    decision: &Decision,
+    total: u32,
+    naming: Naming<'_>,
+) -> Option<Opening> {
     let Decision { topic, hosts, .. } = decision;
     let parent = parents::dead_parent(facts, topic, hosts).map(|(parent, _)| parent);
     let is_overdue = topic.kind == IncidentKind::Down
         && reply_too_late(facts, parent.as_ref().map_or(hosts, std::slice::from_ref));
-    let parent = parent.and_then(|parent| facts.fleet.target(parent));
+    let parent = parent.and_then(|parent| Some(facts.fleet.id_of(facts.fleet.target(parent)?)));
     Some(match (&decision.scope, decision.rule, parent) {
-        (IncidentScope::Other, ..) => Opening::Newest(names(facts, decision)),
-        (.., Some(parent)) if is_overdue => Opening::BehindOverdue(parent.label().to_string()),
-        (.., Some(parent)) => Opening::Behind(parent.label().to_string()),
+        (IncidentScope::Other, ..) => Opening::Newest(names(facts, decision, naming)),
+        (.., Some(parent)) if is_overdue => Opening::BehindOverdue(naming(parent)),
+        (.., Some(parent)) => Opening::Behind(naming(parent)),
         (IncidentScope::Target(_), ..) if is_overdue => Opening::OneOverdue,
         (IncidentScope::Target(id), ..) => {
             // With the other kinds the verdict is `up`, and its cause says nothing.
@@ -240,19 +267,22 @@ fn cause(facts: &Facts<'_>, decision: &Decision, total: u32) -> Option<Opening> 
             Opening::Verdict(cause.filter(|_| is_telling)?)
         }
         (_, Rule::NoneUp, _) => Opening::NoneUp,
-        _ if !decision.removed.is_empty() => {
-            Opening::RemovedNames(names(facts, decision), decision.removed.len() as u32)
-        }
+        _ if !decision.removed.is_empty() => Opening::RemovedNames(
+            names(facts, decision, naming),
+            decision.removed.len() as u32,
+        ),
         _ if topic.kind == IncidentKind::Down
             && !is_overdue
             && (hosts.iter()).all(|&host| facts.clocks.history(host).is_new()) =>
         {
-            Opening::NeverAnswered((hosts.len() <= MAX_NAMES).then(|| names(facts, decision)))
+            Opening::NeverAnswered(
+                (hosts.len() <= MAX_NAMES).then(|| names(facts, decision, naming)),
+            )
         }
         _ => {
             let (count, total) = (hosts.len(), total as usize);
             let is_part = 2 * count < total || count <= MAX_NAMES && count < total;
-            let names = (topic.kind.is_outage() && is_part).then(|| names(facts, decision));
+            let names = (topic.kind.is_outage() && is_part).then(|| names(facts, decision, naming));
             match names {
                 Some(names) if is_overdue => Opening::OverdueNames(names),
                 None if is_overdue => Opening::AllOverdue,
@@ -264,7 +294,7 @@ fn cause(facts: &Facts<'_>, decision: &Decision, total: u32) -> Option<Opening> 
 
 /// Names the hosts that are news, and among them first those whose wait ends first. With equal
 /// settings, these have been down the longest.
-fn names(facts: &Facts<'_>, decision: &Decision) -> String {
+fn names(facts: &Facts<'_>, decision: &Decision, naming: Naming<'_>) -> String {
     /// Hosts that fail together get their verdicts within this time, and stay in the listed order.
     const TOGETHER: Duration = Duration::from_secs(10);
     let fleet = facts.fleet;
@@ -298,8 +328,8 @@ fn names(facts: &Facts<'_>, decision: &Decision) -> String {
         )
     });
     let name = |at: usize| match targets.get(at) {
-        Some((_, target)) => target.label().to_string(),
-        None => decision.removed[at - targets.len()].1.id.target.to_string(),
+        Some((_, target)) => naming(fleet.id_of(target)),
+        None => naming(decision.removed[at - targets.len()].1.id.clone()),
     };
     text::names(
         (0..targets.len() + decision.removed.len()).map(name),

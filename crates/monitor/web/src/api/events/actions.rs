@@ -17,7 +17,7 @@ use super::{EventCursor, INVALID_CURSOR, ListedEvent, PastQuery, find};
 use crate::WebState;
 
 /// The fields of an event that is a step of an action.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ListedAction {
     /// Tells it from other steps.
     pub id: String,
@@ -140,6 +140,7 @@ fn listed(record: HostAction) -> ListedEvent {
             cause: record.text.into(),
         },
         behind: false,
+        ambiguous: false,
         action: Some(ListedAction {
             id: format!("{:016x}", record.id),
             rule: record.rule,

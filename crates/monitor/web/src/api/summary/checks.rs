@@ -2,7 +2,7 @@
 
 use std::{cmp::Reverse, collections::BTreeMap, fmt};
 
-use heartprobe_fleet::TargetId;
+use heartprobe_fleet::ShownTarget;
 use heartprobe_incident_types::text::number;
 use heartprobe_live::overview::Overview;
 use heartprobe_verdicts::{check_failure::FailedCheck, verdict::State};
@@ -18,7 +18,7 @@ pub struct FailingHosts {
     /// How many they are.
     pub hosts: u32,
     /// One of them.
-    pub first: TargetId,
+    pub first: ShownTarget,
     /// Its check. It has an output only if that is the same for all.
     pub check: FailedCheck,
 }
@@ -50,7 +50,7 @@ impl FailingHosts {
                 );
                 let alike = by_reason.entry(reason).or_insert_with(|| Self {
                     hosts: 0,
-                    first: fleet.id_of(target),
+                    first: fleet.shown(fleet.id_of(target)),
                     check: FailedCheck {
                         service: (*service.name).into(),
                         failure: (*failure).clone(),
@@ -72,7 +72,7 @@ impl FailingHosts {
 /// As in `app on web-5 and 2 more: HTTP 503`.
 impl fmt::Display for FailingHosts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} on {}", self.check.service, self.first.target)?;
+        write!(f, "{} on {}", self.check.service, self.first)?;
         if self.hosts > 1 {
             write!(f, " and {} more", number(self.hosts - 1))?;
         }

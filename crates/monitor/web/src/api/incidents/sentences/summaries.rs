@@ -178,6 +178,7 @@ fn of_each_turn() -> Vec<Incident> {
         id: String::new(),
         scope: "target=web/web-5".into(),
         kind: None,
+        ambiguous: false,
     };
     vec![
         changed(lone(), |incident| incident.headline.add_total(1, 800)),

@@ -1,0 +1,122 @@
+//! What scripts and people are told of a host and of its cause.
+
+use std::{fs, time::Duration};
+
+use heartprobe_tests::{
+    browser::Browser,
+    daemon::{Daemon, folder, reflect},
+    net::Net,
+    require_root,
+};
+use serde_json::{Value, json};
+
+use super::{
+    incidents::{FAST, printed, until_open, until_recorded},
+    silence::Pager,
+};
+
+const WITHIN: Duration = Duration::from_secs(40);
+
+/// Both groups have a `sql-1`.
+const GROUPS: &str = "groups:
+  - name: prod
+    incident_after: 0s
+    targets: [{name: sql-1, address: 198.19.1.1}, {name: web-1, address: 198.19.1.2}, 198.19.1.8/29]
+  - name: staging
+    incident_after: 0s
+    targets: [{name: sql-1, address: 198.19.2.1}, 198.19.2.8/29]
+";
+
+fn start<'net>(net: &'net Net, actions: &str) -> Daemon<'net> {
+    let daemon = Daemon::run(
+        &net.monitor,
+        &format!("{FAST}{GROUPS}actions: [{actions}]\n"),
+    );
+    daemon.until("all hosts are up", WITHIN, |scrape| {
+        let count = |state| scrape.sum("heartprobe_targets", &[("state", state)]);
+        count("up") > 0 && count("pending") + count("critical") == 0
+    });
+    daemon
+}
+
+fn kill(net: &Net, address: &str) {
+    net.fleet
+        .ip(&format!("route add blackhole {address} table local"));
+}
+
+#[test]
+fn script_gets_both_wordings_and_the_kind() {
+    require_root!();
+    let (net, files) = (Net::new(), folder());
+    let _reflector = reflect(&net.fleet);
+    let [script, told, input] = ["script", "told", "input"].map(|name| files.path().join(name));
+    let text = format!(
+        "cat >{}\n\
+         case $HEARTPROBE_CAUSE in '3 missed in a row'*) old=yes ;; esac\n\
+         case $HEARTPROBE_CAUSE in *'no reply to 3 probes'*) new=yes ;; esac\n\
+         echo \"$old $new $HEARTPROBE_CAUSE_KIND: $HEARTPROBE_EXPLANATION\" >>{}\n",
+        input.display(),
+        told.display()
+    );
+    fs::write(&script, text).unwrap();
+    let rule = format!(
+        "{{name: act, states: [dead], for: 0s, command: {{start: [sh, {}]}}}}",
+        script.display()
+    );
+    let _daemon = start(&net, &rule);
+    kill(&net, "198.19.1.2");
+    until_recorded(&told, &["yes yes missed: no reply to 3 probes in a row"]);
+    let event: Value = serde_json::from_slice(&fs::read(input).unwrap()).unwrap();
+    assert_eq!(event["facts"], json!({"kind": "missed", "number": 3}));
+    assert_eq!(event["explanation"], "no reply to 3 probes in a row");
+}
+
+#[test]
+fn group_is_named_only_if_the_name_is_ambiguous() {
+    require_root!("chromium", "chromedriver");
+    let net = Net::new();
+    let _reflector = reflect(&net.fleet);
+    let pager = Pager::start(&[&net.monitor]);
+    let rule = "{name: pager, trigger: incidents, webhook: {url: 'http://127.0.0.1:9080/'}}";
+    let daemon = start(&net, rule);
+    kill(&net, "198.19.1.1");
+    pager.until(&["start", ": prod/sql-1: down since"]);
+    kill(&net, "198.19.2.1");
+    pager.until(&["start", ": staging/sql-1: down since"]);
+    net.fleet.ip("route del blackhole 198.19.2.1 table local");
+    pager.until(&["end", ": staging/sql-1: was down from"]);
+    kill(&net, "198.19.1.2");
+    pager.until(&["start", ": web-1: down since"]);
+
+    let open = until_open(
+        &daemon,
+        &["down target=prod/sql-1", "down target=prod/web-1"],
+    );
+    assert_eq!(open[0]["facts"]["kind"], "missed");
+    for (command, text) in [
+        ("status", "critical prod/sql-1: down"),
+        ("incidents", " prod/sql-1 "),
+    ] {
+        let shown = printed(&net.monitor, command);
+        assert!(
+            shown.contains(text) && !shown.contains("prod/web-1"),
+            "{shown}"
+        );
+    }
+
+    let browser = Browser::start(&net.monitor);
+    let id = open[0]["id"].as_str().unwrap();
+    for (path, links, names) in [
+        ("", "#changes a", "staging/sql-1"),
+        ("", "#changes a", "web-1"),
+        ("report", "#page a", "staging/sql-1"),
+        (&format!("incidents/{id}"), "#page h1", "prod/sql-1"),
+        (&format!("incidents/{id}"), "#page table a", "prod/sql-1"),
+    ] {
+        browser.open(&format!("http://{}/{path}", Daemon::web()));
+        browser.until(&format!(
+            "[...document.querySelectorAll('{links}')].some((link) => link.textContent === '{names}')"
+        ));
+    }
+    assert_eq!(browser.log("browser"), [""; 0]);
+}
