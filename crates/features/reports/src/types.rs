@@ -42,8 +42,8 @@ pub struct FleetReport {
     /// The ten outages that took the most time of hosts.
     #[serde(default)]
     pub incidents: Vec<IncidentCost>,
-    /// Delay and loss, which availability does not show. The report of a service, the archive and
-    /// older monitors lack it.
+    /// Delay and loss, which availability does not show. The report of a service and that of the
+    /// archive lack it.
     #[serde(default)]
     pub network: Option<NetworkReport>,
 }

@@ -4,7 +4,7 @@ use heartprobe_verdicts::cause::CauseKind;
 use jiff::{Timestamp, tz::TimeZone};
 use serde::{Deserialize, Serialize};
 
-use crate::release::or_default;
+use crate::compat::release::or_default;
 
 /// The facts behind the cause of an incident. Each field needs a default.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -58,14 +58,6 @@ impl IncidentFacts {
     pub fn with_time(time: WrittenTime) -> Self {
         Self {
             time: Some(time),
-            ..Self::default()
-        }
-    }
-
-    /// Returns the default for a field that an older release did not write.
-    pub fn missing() -> Self {
-        Self {
-            are_missing: true,
             ..Self::default()
         }
     }

@@ -9,11 +9,11 @@ use std::{
 
 use heartprobe_fleet::TargetId;
 use heartprobe_verdicts::check_failure::FailedCheck;
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 
 use crate::{
     CrashLoop, IncidentFacts, IncidentKind, IncidentScope, LabelValues, Lack, Measurement, Rule,
-    Severity, Timing, WrittenTime, legacy, release::or_default,
+    Severity, Timing, WrittenTime, compat::release::or_default,
 };
 
 /// How many members an incident names.
@@ -112,26 +112,6 @@ pub struct Headline {
     /// What `cause` and `tally` say, as fields.
     #[serde(default = "IncidentFacts::missing")]
     pub facts: IncidentFacts,
-}
-
-impl Serialize for Headline {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        Self::serialize(self, to)
-    }
-}
-
-impl<'de> Deserialize<'de> for Headline {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        let mut headline = Self::deserialize(from)?;
-        if headline.cause_before_tally.is_none() {
-            headline.cause_before_tally = legacy::without_tally(&headline.cause, &headline.tally);
-        }
-        if headline.facts.are_missing {
-            let (cause, is_of_group) = (headline.lasting_cause(), headline.short_group().is_some());
-            headline.facts = legacy::facts(headline.kind, cause, &headline.tally, is_of_group);
-        }
-        Ok(headline)
-    }
 }
 
 impl Headline {
@@ -303,7 +283,7 @@ pub struct Incident {
     /// For loss or delay in a scope of several sites: the affected ones, the worst first.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub worst_sites: String,
-    /// The first of them. After an older release, they are ranked anew.
+    /// The first of them. While it is empty, they are ranked anew.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub worst_site: String,
     /// How well `since` is known, for a symptom that takes minutes to notice.
@@ -326,7 +306,8 @@ pub struct Incident {
     pub follows: Vec<Reference>,
     /// The incidents of members that did not recover with the others.
     pub successors: Vec<Reference>,
-    /// How many further hosts behind its dead parent were down before. Only 0.3.0 sets it.
+    /// How many further hosts behind its dead parent were down before. Only a stored incident
+    /// [can have any](crate::compat).
     #[serde(default)]
     pub down_before: u32,
     /// How often its members went down again together. For a rolling restart, how many hosts restarted.
@@ -344,29 +325,6 @@ pub struct Incident {
     /// The [keys](heartprobe_fleet::Fleet::key_of) of all affected members, while it is open.
     #[serde(skip)]
     pub keys: Arc<[u64]>,
-}
-
-impl Serialize for Incident {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        Self::serialize(self, to)
-    }
-}
-
-impl<'de> Deserialize<'de> for Incident {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        let mut incident = Self::deserialize(from)?;
-        if incident.lasting_summary.is_none() {
-            let tally = &incident.headline.tally;
-            incident.lasting_summary = legacy::without_tally(&incident.summary, tally);
-        }
-        if incident.times.is_empty() {
-            let headline = &incident.headline;
-            let start = headline.scope.finding().is_none().then_some(headline.since);
-            let known = [start, incident.written_end()];
-            incident.times = legacy::times(headline.kind, &incident.summary, known);
-        }
-        Ok(incident)
-    }
 }
 
 impl Incident {

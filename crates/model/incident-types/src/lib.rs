@@ -11,6 +11,7 @@
 mod check_text;
 #[cfg(test)]
 mod churn;
+pub mod compat;
 #[doc(hidden)]
 pub mod domains;
 #[doc(hidden)]
@@ -19,12 +20,10 @@ mod facts;
 mod incident;
 mod kind;
 mod label_values;
-pub mod legacy;
 mod measurement;
 #[doc(hidden)]
 pub mod paging;
 mod path;
-mod release;
 mod rule;
 mod scope;
 pub mod search;
@@ -36,6 +35,7 @@ mod timing;
 mod view;
 
 pub use self::{
+    compat::release::Release,
     domains::Domains,
     facts::{CrashLoop, IncidentFacts, Lack, Owner, WrittenTime},
     incident::{Evidence, Headline, Incident, Milestone, Pattern, Reference},
@@ -44,7 +44,6 @@ pub use self::{
     measurement::Measurement,
     paging::{Paging, PagingIndex, PagingState},
     path::{BrokenPath, MeshFindings, MeshScope, ZoneLabels},
-    release::Release,
     rule::Rule,
     scope::IncidentScope,
     settings::{IncidentSettings, SeverityRule},

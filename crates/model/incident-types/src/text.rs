@@ -420,14 +420,14 @@ fn diagnosis(incident: &Incident) -> Option<&'static str> {
 }
 
 /// Returns what became of the members that did not recover, and the diagnosis. The label `note`
-/// keeps the words of earlier releases.
+/// never changes its words.
 fn afterword(incident: &Incident, is_for_note: bool) -> Vec<String> {
     let withdrawn = (incident.withdrawn > 0).then(|| {
         if incident.headline.short_group().is_some() {
             return "the group has not recovered, but is in maintenance or no longer needed"
                 .to_owned();
         }
-        // Releases up to 0.8.0 look for these words.
+        // `compat::withdrawn` reads these words, so they must not change.
         let count = number(incident.withdrawn);
         format!("{count} not recovered, but in maintenance or removed")
     });

@@ -50,7 +50,7 @@ pub trait FleetView {
         false
     }
 
-    /// Returns whether a monitor of release 0.4.0 or earlier is heard.
+    /// Returns whether a monitor is heard that always keeps the earlier of two twin incidents.
     fn has_older_peer(&self) -> bool {
         false
     }

@@ -44,10 +44,10 @@ mod tests {
 
     #[test]
     fn only_the_ack_of_a_state_query_has_a_state() {
-        let older_ack = query([1, 2], 3, 4).ack_expecting(5_000, 15_000);
-        assert_eq!(state(&older_ack), None);
+        let plain_ack = query([1, 2], 3, 4).ack_expecting(5_000, 15_000);
+        assert_eq!(state(&plain_ack), None);
         for expected in State::ALL {
-            assert_eq!(state(&with_state(older_ack, expected)), Some(expected));
+            assert_eq!(state(&with_state(plain_ack, expected)), Some(expected));
         }
         for seq in [0, 1] {
             let plain = Message::beat(1, 2, seq, 3, 4).with_details().ack();

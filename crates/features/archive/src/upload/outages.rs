@@ -213,7 +213,7 @@ async fn write(
     let overview = live.overview();
     for ((id, host), mut stored) in hosts.iter().zip(stored) {
         let index = overview.fleet.find(id);
-        // This monitor may never have watched the host: under 0.3.0, clusters could share a name.
+        // This monitor may never have watched the host, because two clusters may have shared a name.
         if index.is_none() && host.outages.is_empty() {
             stored.retain(|outage| outage.ended.is_none());
         }

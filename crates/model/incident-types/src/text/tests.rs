@@ -15,7 +15,7 @@ fn sentence(cause: &str, tally: &str, sizes: &[u32]) -> String {
         cause: format!("{cause}{tally}"),
         cause_before_tally: Some(cause.to_owned()),
         tally: tally.to_owned(),
-        facts: crate::legacy::facts(IncidentKind::Down, cause, tally, false),
+        facts: crate::compat::facts(IncidentKind::Down, cause, tally, false),
         ..Headline::draft(IncidentKind::Down, scope, Severity::Critical, 0, 0)
     }));
     for &affected in sizes {
@@ -30,7 +30,7 @@ fn sentence(cause: &str, tally: &str, sizes: &[u32]) -> String {
     let known = [Some(0), incident.written_end()];
     assert_eq!(
         stored,
-        crate::legacy::times(IncidentKind::Down, &incident.summary, known)
+        crate::compat::times(IncidentKind::Down, &incident.summary, known)
     );
     incident
         .summary

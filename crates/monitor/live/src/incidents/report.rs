@@ -1,5 +1,7 @@
 //! An incident as the API and actions show it to other programs.
 
+mod compat;
+
 use std::{
     collections::BTreeMap,
     time::{Duration, UNIX_EPOCH},
@@ -7,10 +9,10 @@ use std::{
 
 use heartprobe_incident_types::{
     Evidence, Incident, IncidentFacts, IncidentKind, MeshScope, Pattern, Reference, Rule, Severity,
-    Timing, WrittenTime, legacy, text,
+    Timing, WrittenTime,
 };
 use heartprobe_verdicts::check_failure::FailedCheck;
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 
 use crate::action_reports::TriedActions;
 
@@ -44,7 +46,7 @@ pub struct IncidentReport {
     /// Whether its hosts went on to its `successors` without a recovery.
     #[serde(default)]
     pub continued: bool,
-    /// The name of the rule that opened it; empty or `unknown` if an older release did.
+    /// The name of the rule that opened it; empty or `unknown` if that was not recorded.
     #[serde(default)]
     pub rule: String,
     /// That rule in words; empty if it is not known.
@@ -101,34 +103,6 @@ pub struct IncidentReport {
     /// What rules and agents have tried for its hosts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tried: Option<TriedActions>,
-}
-
-impl Serialize for IncidentReport {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        Self::serialize(self, to)
-    }
-}
-
-impl<'de> Deserialize<'de> for IncidentReport {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        let mut report = Self::deserialize(from)?;
-        if report.subject.is_empty() {
-            report.subject = text::subject(&report.scope, report.facts.ambiguous);
-        }
-        if report.facts.are_missing {
-            let is_of_group = report.kind == IncidentKind::Down && report.is_without_hosts();
-            report.facts = legacy::facts(report.kind, &report.cause, &report.tally, is_of_group);
-            report.lasting_summary = legacy::without_tally(&report.summary, &report.tally);
-            let withdrawn = legacy::withdrawn(&report.summary).unwrap_or_default();
-            report.withdrawn = report.withdrawn.max(withdrawn);
-            let known = [Some(&report.since), report.until.as_ref()].map(|time| {
-                let time = humantime::parse_rfc3339(time?).ok()?;
-                Some(time.duration_since(UNIX_EPOCH).ok()?.as_millis() as u64)
-            });
-            report.times = legacy::times(report.kind, &report.summary, known);
-        }
-        Ok(report)
-    }
 }
 
 impl IncidentReport {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use heartprobe_cluster::faults::Fault;
-use heartprobe_incidents::{Headline, legacy};
+use heartprobe_incidents::{Headline, compat};
 
 /// One broken inventory can affect every group. Beyond this many, its faults share an incident.
 const MAX_PER_CAUSE: usize = 20;
@@ -36,7 +36,7 @@ pub(super) fn by_incident<'a>(
         let is_first = match open.get(&**cause) {
             Some(first) => match &first.facts.subject {
                 Some(id) => *id == subject.id,
-                None => legacy::has_title(first, &subject.title),
+                None => compat::has_title(first, &subject.title),
             },
             None => is_due && !taken.contains(cause),
         };

@@ -1,16 +1,74 @@
 //! Reads the facts that releases up to 0.8.0 store and send only in words.
 //!
 //! Those releases also drop the facts of an incident that they pass on, and read the same words
-//! from this one's incidents. So the words must not change.
+//! from this one's incidents. So the words must not change, including those of the label `note`.
+//! Only 0.3.0 has set [`Incident::down_before`].
+
+pub(crate) mod release;
 
 use jiff::{Timestamp, civil::Date};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::{
-    Headline, IncidentFacts, IncidentKind, IncidentScope, Lack, Owner, Release, WrittenTime,
+    Headline, Incident, IncidentFacts, IncidentKind, IncidentScope, Lack, Owner, Release,
+    WrittenTime,
 };
 
 /// The label that every incident of a real job has.
 const JOB_NAME: &str = "job_name";
+
+impl Serialize for Headline {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        Self::serialize(self, to)
+    }
+}
+
+impl<'de> Deserialize<'de> for Headline {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        let mut headline = Self::deserialize(from)?;
+        if headline.cause_before_tally.is_none() {
+            headline.cause_before_tally = without_tally(&headline.cause, &headline.tally);
+        }
+        if headline.facts.are_missing {
+            let (cause, is_of_group) = (headline.lasting_cause(), headline.short_group().is_some());
+            headline.facts = facts(headline.kind, cause, &headline.tally, is_of_group);
+        }
+        Ok(headline)
+    }
+}
+
+impl Serialize for Incident {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        Self::serialize(self, to)
+    }
+}
+
+impl<'de> Deserialize<'de> for Incident {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        let mut incident = Self::deserialize(from)?;
+        if incident.lasting_summary.is_none() {
+            let tally = &incident.headline.tally;
+            incident.lasting_summary = without_tally(&incident.summary, tally);
+        }
+        if incident.times.is_empty() {
+            let headline = &incident.headline;
+            let start = headline.scope.finding().is_none().then_some(headline.since);
+            let known = [start, incident.written_end()];
+            incident.times = times(headline.kind, &incident.summary, known);
+        }
+        Ok(incident)
+    }
+}
+
+impl IncidentFacts {
+    /// Returns the default for a field that an older release did not write.
+    pub fn missing() -> Self {
+        Self {
+            are_missing: true,
+            ..Self::default()
+        }
+    }
+}
 
 /// Returns the facts of a cause without its total, and of that total. `is_of_group` says whether
 /// the incident is about a group in which too few hosts work.
