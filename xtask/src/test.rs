@@ -3,6 +3,7 @@
 
 mod case;
 mod features;
+mod imports;
 pub mod isolation;
 mod lint;
 pub mod programs;
@@ -247,6 +248,9 @@ fn lint_workspace(run: &mut TestRun<'_>) {
     run.step("formatting", TestRun::formatting);
     run.step("features of dependencies", |run| {
         features::check(run.root).map(|()| StepResult::Done)
+    });
+    run.step("circles of imports", |run| {
+        imports::check(run.root).map(|()| StepResult::Done)
     });
     run.step("clippy", TestRun::clippy);
     run.step("doctests", TestRun::doctests);
