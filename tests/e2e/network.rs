@@ -2,6 +2,7 @@
 
 mod af_xdp;
 mod choice;
+mod devices;
 mod engines;
 mod flat_lan;
 mod hooks;

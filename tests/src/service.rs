@@ -131,6 +131,13 @@ impl Service {
             IpAddr::V4(_) => Ipv4Addr::new(198, 18, 0, 1).into(),
             IpAddr::V6(_) => Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1).into(),
         };
+        self.start_to(namespace, &monitor.to_string())
+    }
+
+    /// Starts it, and has it beat to the monitor with this address.
+    pub fn start_to(&self, namespace: &Namespace, monitor: &str) -> Sender {
+        let from = self.from.expect("an address to beat from");
+        let monitor: IpAddr = monitor.parse().expect("an IP address");
         let connected = || {
             let socket = UdpSocket::bind(SocketAddr::new(from, 0))?;
             // So it hears what comes from the very address that it beats to, and nothing else.

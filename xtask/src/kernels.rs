@@ -15,7 +15,7 @@ use std::{
     time::Duration,
 };
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, bail, ensure};
 
 use self::{cards::Cards, programs::GuestPrograms, table::KernelTable};
 pub use self::{
@@ -60,6 +60,22 @@ const STEPS: [(&str, &str); 6] = [
     ),
 ];
 
+/// Takes minutes, so `--quick` leaves it out.
+const DEVICES: (&str, &str) = (
+    "restarts of WireGuard, a VLAN, a bond and a VRF",
+    "/tests/e2e --ignored --test-threads 1 network::devices::",
+);
+
+/// The further modules of that step.
+const DEVICE_MODULES: [&str; 6] = [
+    "arch/x86/crypto",
+    "drivers/net/vrf",
+    "drivers/net/wireguard",
+    "lib/crypto",
+    "net/ipv4/udp_tunnel",
+    "net/ipv6/ip6_udp_tunnel",
+];
+
 /// The slowest step, which `--quick` leaves out.
 const FLAT_LAN: (&str, &str) = (
     "a flat LAN",
@@ -84,8 +100,8 @@ const TESTS: [&str; 2] = ["heartprobe_kernel", "e2e"];
 /// The kernels of Debian 12 and of Debian 13; Debian 12 has both.
 const SERIES: [&str; 2] = ["6.1", "6.12"];
 
-/// How long a machine may run. On two slow cores, the steps of the last kernel take 25 minutes.
-const LIMIT: Duration = Duration::from_mins(40);
+/// How long a machine may run. On two slow cores, the steps of the last kernel take 35 minutes.
+const LIMIT: Duration = Duration::from_mins(55);
 
 /// What to run.
 #[derive(clap::Args)]
@@ -93,9 +109,12 @@ pub struct KernelOptions {
     /// The kernels, as far as apt has them
     #[arg(value_name = "SERIES", default_values = SERIES)]
     series: Vec<String>,
-    /// Leave out the flat LAN, and on the last kernel test only the choice of the kernel engine
+    /// Leave out the flat LAN and the restarts of devices, and on the last kernel test only the choice of the kernel engine
     #[arg(long)]
     quick: bool,
+    /// Run only the steps whose title contains this text
+    #[arg(long, value_name = "TEXT", conflicts_with_all = ["drivers", "write"])]
+    step: Option<String>,
     /// In place of the tests, try network cards, with the drivers of Debian's full kernels
     #[arg(long)]
     drivers: bool,
@@ -110,6 +129,7 @@ impl KernelOptions {
         Self {
             series: SERIES.map(str::to_owned).into(),
             quick: !full,
+            step: None,
             drivers: false,
             write: false,
         }
@@ -129,13 +149,18 @@ pub fn run(root: &Path, options: &KernelOptions) -> Result<()> {
             let is_last = last
                 .as_ref()
                 .is_some_and(|series| kernel.release.starts_with(series));
-            let steps = match (options.write, is_last) {
+            let mut steps = match (options.write, is_last) {
                 (true, _) => STEPS[..1].to_vec(),
                 (false, false) if options.quick => STEPS.to_vec(),
-                (false, false) => [&STEPS[..], &[FLAT_LAN]].concat(),
+                (false, false) => [&STEPS[..], &[FLAT_LAN, DEVICES]].concat(),
                 (false, true) if options.quick => vec![STEPS[0], ENGINE_STEPS[0]],
-                (false, true) => [&STEPS[..], &[FLAT_LAN], &ENGINE_STEPS].concat(),
+                (false, true) => [&STEPS[..], &[FLAT_LAN, DEVICES], &ENGINE_STEPS].concat(),
             };
+            if let Some(text) = &options.step {
+                // The table needs the first step.
+                steps.retain(|step| *step == STEPS[0] || step.0.contains(text));
+                ensure!(steps.len() > 1, "no test has {text:?} in its title");
+            }
             test(root, kernel, &programs, &steps)
         };
         let printed = on_each(root, &options.series, Flavour::Cloud, test)?;
@@ -196,7 +221,17 @@ fn test(
     programs: &GuestPrograms,
     steps: &[(&str, &str)],
 ) -> Result<String> {
-    let mut machine = Machine::new(kernel, &MODULES, &programs.daemon)?;
+    let modules = [&MODULES[..], &DEVICE_MODULES].concat();
+    let mut machine = Machine::new(kernel, &modules, &programs.daemon)?;
+    if steps.contains(&DEVICES) {
+        machine.program("fping", "/sbin/fping")?;
+        machine.program("wg", "/sbin/wg")?;
+        // fping looks up the number of ICMP.
+        let protocols = b"icmp 1 ICMP\nipv6-icmp 58 IPv6-ICMP\n";
+        machine
+            .initramfs
+            .file(Path::new("/etc/protocols"), protocols);
+    }
     for file in TESTS {
         programs.add_tests(&mut machine.initramfs, file)?;
     }

@@ -104,7 +104,7 @@ impl<'a> Machine<'a> {
     }
 
     /// Adds a program of this machine.
-    fn program(&mut self, program: &str, path: &str) -> Result<()> {
+    pub fn program(&mut self, program: &str, path: &str) -> Result<()> {
         let file = setup::installed(program)
             .with_context(|| format!("there is no {program}: run cargo xtask setup"))?;
         self.initramfs.program(Path::new(path), &file)

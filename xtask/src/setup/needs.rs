@@ -98,6 +98,8 @@ pub const KERNELS: Needs = &[
     LINKS,
     &[
         Need::Package("busybox", "busybox-static"),
+        Need::Package("fping", "fping"),
+        Need::Package("wg", "wireguard-tools"),
         Need::Service(Service::new("qemu-system-x86", &[EMULATOR])),
         Need::EmulatorFiles,
     ],
