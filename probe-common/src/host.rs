@@ -1,4 +1,5 @@
-//! What the receiver notes about the host at a target's address: its name, and overdue replies.
+//! What the receiver notes about the host at a target's address: its name, overdue replies, and
+//! the interface of its replies.
 //!
 //! A pong carries 32 bits of its host's identity. Once these have matched the target's name, other
 //! bits mean a renamed host or another host. The daemon decides which, and calls
@@ -11,17 +12,18 @@ use core::sync::atomic::Ordering::Relaxed;
 
 pub use self::service::AckPermit;
 use crate::{
+    index::InterfaceIndex,
     siphash::identity,
-    word::{AtomicU16, AtomicU32},
+    word::{AtomicU8, AtomicU16, AtomicU32},
 };
 
 /// The values of `HostCheck::state`.
-const UNMATCHED: u16 = 0;
-const MATCHED: u16 = 1;
-const OTHER_NAME: u16 = 2;
+const UNMATCHED: u8 = 0;
+const MATCHED: u8 = 1;
+const OTHER_NAME: u8 = 2;
 
 /// An overdue reply is forgotten after this many missed pings.
-const OVERDUE_MISSES: u16 = 2;
+const OVERDUE_MISSES: u8 = 2;
 
 /// Returns the identity that the pongs of a host with this name carry. 0 means none.
 pub fn short_identity(name: &str) -> u32 {
@@ -37,9 +39,11 @@ pub struct HostCheck {
     other: AtomicU32,
     /// The unexpected identity whose pongs do not count; 0: all of them.
     refused: AtomicU32,
-    state: AtomicU16,
+    state: AtomicU8,
     /// Counts down from `OVERDUE_MISSES`.
-    overdue: AtomicU16,
+    overdue: AtomicU8,
+    /// See [`Self::interface`].
+    interface: AtomicU16,
 }
 
 const _: () = assert!(size_of::<HostCheck>() == 16);
@@ -65,6 +69,22 @@ impl HostCheck {
     pub fn clear(&self) {
         self.set_matched(false);
         self.overdue.store(0, Relaxed);
+    }
+
+    /// Returns the interface of a host's last pong, or of a service's last beat. The index has only
+    /// its low 16 bits.
+    #[inline(always)]
+    pub fn interface(&self) -> InterfaceIndex {
+        InterfaceIndex(self.interface.load(Relaxed).into())
+    }
+
+    /// Stores the interface by which a pong or a beat arrived.
+    #[inline(always)]
+    pub fn set_interface(&self, interface: InterfaceIndex) {
+        // Keep the cache line clean in the usual case.
+        if self.interface.load(Relaxed) != interface.0 as u16 {
+            self.interface.store(interface.0 as u16, Relaxed);
+        }
     }
 
     /// Returns the identity in the last pong, if it no longer is the expected one.

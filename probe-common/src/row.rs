@@ -10,16 +10,17 @@
 //! | sent, a window's bit cleared | the transmitting engine | before it sends a ping |
 //! | route: the hop in it | the daemon | when routes change |
 //! | route: the round in it | the prober | when a target gets other ports |
-//! | route: the ingress in it | the receiver | when a pong arrives by another interface than the last one |
 //! | pong, a window's bit set, received, health, boot | the receiver (XDP or socket) | for a pong that counts |
 //!
 //! Benign race: two pongs of one target on two CPUs may each write `pong`. Either value is
 //! complete, because it is one word.
 
+mod compat;
 pub mod session;
 
 use core::sync::atomic::Ordering::Relaxed;
 
+pub use self::compat::Ingress;
 use crate::{
     address::Address,
     index::{ClassIndex, HopIndex, InterfaceIndex},
@@ -49,8 +50,8 @@ pub struct Row {
     received: AtomicU32,
     health: AtomicU32,
     boot: AtomicU32,
-    /// `{round: 8, ingress: 6, hop: 18}`: number of the next hop, 0 = not known; by which interface
-    /// the last pong came, see [`Ingress`]; and the round of its ports.
+    /// `{round: 8, ingress: 6, hop: 18}`: number of the next hop, 0 = not known; an [`Ingress`];
+    /// and the round of its ports.
     route: AtomicU32,
 }
 
@@ -60,23 +61,6 @@ const _: () = assert!(size_of::<Row>() == 64 && align_of::<Row>() == 64);
 const HOP: u32 = (1 << 18) - 1;
 const INGRESS: u32 = ((1 << 6) - 1) << HOP.trailing_ones();
 const ROUND: u32 = !(HOP | INGRESS);
-
-/// The interface by which pongs arrive: the low bits of its index, as many as fit into a row.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Ingress(u32);
-
-impl Ingress {
-    /// Returns the ingress of an interface.
-    #[inline(always)]
-    pub const fn of(interface: InterfaceIndex) -> Self {
-        Self(interface.0 & (INGRESS >> INGRESS.trailing_zeros()))
-    }
-
-    /// Returns whether it is known.
-    pub const fn is_known(self) -> bool {
-        self.0 != 0
-    }
-}
 
 /// The answer to one ping.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -186,22 +170,6 @@ impl Row {
     pub fn set_round(&self, round: u8) {
         let change = u32::from(self.round() ^ round) << ROUND.trailing_zeros();
         self.route.fetch_xor(change, Relaxed);
-    }
-
-    /// Returns the interface by which the last pong arrived.
-    pub fn ingress(&self) -> Ingress {
-        Ingress((self.route.load(Relaxed) & INGRESS) >> INGRESS.trailing_zeros())
-    }
-
-    /// Stores the interface by which a pong arrived. Usually it has not changed, and nothing is
-    /// written.
-    #[inline(always)]
-    pub fn set_ingress(&self, interface: InterfaceIndex) {
-        let route = self.route.load(Relaxed);
-        let change = (route ^ Ingress::of(interface).0 << INGRESS.trailing_zeros()) & INGRESS;
-        if change != 0 {
-            self.route.fetch_xor(change, Relaxed);
-        }
     }
 
     /// Returns the sequence number of the last ping, or 0 before the first.

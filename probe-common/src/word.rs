@@ -7,10 +7,10 @@
 //! stronger ordering.
 
 #[cfg(not(target_arch = "bpf"))]
-pub use core::sync::atomic::{AtomicU16, AtomicU32, AtomicU64};
+pub use core::sync::atomic::{AtomicU8, AtomicU16, AtomicU32, AtomicU64};
 
 #[cfg(target_arch = "bpf")]
-pub use bpf::{AtomicU16, AtomicU32, AtomicU64};
+pub use bpf::{AtomicU8, AtomicU16, AtomicU32, AtomicU64};
 
 /// Loads a word with acquire ordering.
 #[inline(always)]
@@ -31,14 +31,17 @@ pub fn load_acquire(word: &AtomicU32) -> u32 {
     reason = "volatile access through the pointer of an atomic, valid as long as the atomic is"
 )]
 mod bpf {
-    use core::sync::atomic::{self, Ordering};
+    use core::{
+        cell::Cell,
+        sync::atomic::{self, Ordering},
+    };
 
     macro_rules! word {
-        ($name:ident, $value:ty) => {
+        ($name:ident, $inner:ty, $value:ty) => {
             /// The BPF replacement for the type in `core::sync::atomic`.
             #[repr(transparent)]
             #[derive(Debug, Default)]
-            pub struct $name(atomic::$name);
+            pub struct $name($inner);
 
             impl $name {
                 /// Loads the value, without ordering.
@@ -56,9 +59,11 @@ mod bpf {
         };
     }
 
-    word!(AtomicU16, u16);
-    word!(AtomicU32, u32);
-    word!(AtomicU64, u64);
+    // The target has no atomic bytes.
+    word!(AtomicU8, Cell<u8>, u8);
+    word!(AtomicU16, atomic::AtomicU16, u16);
+    word!(AtomicU32, atomic::AtomicU32, u32);
+    word!(AtomicU64, atomic::AtomicU64, u64);
 
     impl AtomicU32 {
         /// Adds atomically, and returns the previous value.

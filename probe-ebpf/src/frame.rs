@@ -398,12 +398,30 @@ pub fn destination(frame: &Frame) -> Result<(IpVersion, (Address, u16), usize), 
     Ok((version, (to, port), at + header + UDP_HEADER))
 }
 
+/// Returns whether a frame is neither IP nor ARP, apart from VLAN tags.
+#[inline(always)]
+pub fn is_stray(frame: &Frame) -> bool {
+    const ARP: u16 = 0x0806;
+    let head = frame.head::<{ ETHERNET_HEADER + 8 }>();
+    head.is_ok_and(|head| !matches!(ether_type(frame, head), (IPV4 | IPV6 | ARP, _)))
+}
+
 /// Returns the version of IP in a frame, and the offset of its header.
 #[inline(always)]
 fn internet<const N: usize>(
     frame: &Frame,
     head: FramePart<N>,
 ) -> Result<(IpVersion, usize), Foreign> {
+    match ether_type(frame, head) {
+        (IPV4, at) => Ok((IpVersion::V4, at)),
+        (IPV6, at) => Ok((IpVersion::V6, at)),
+        _ => Err(Foreign),
+    }
+}
+
+/// Returns the EtherType behind up to two VLAN tags, and the offset of its payload.
+#[inline(always)]
+fn ether_type<const N: usize>(frame: &Frame, head: FramePart<N>) -> (u16, usize) {
     let mut at = ETHERNET_HEADER;
     let mut ether_type = head.u16::<12>();
     if let Some(protocol) = frame.bare {
@@ -416,11 +434,7 @@ fn internet<const N: usize>(
             at += 4;
         }
     }
-    match ether_type {
-        IPV4 => Ok((IpVersion::V4, at)),
-        IPV6 => Ok((IpVersion::V6, at)),
-        _ => Err(Foreign),
-    }
+    (ether_type, at)
 }
 
 /// Returns the header length, payload length and protocol of an IPv4 packet.

@@ -64,6 +64,10 @@ pub static ACK_LEASE: Array<u64> = Array::with_max_entries(1, 0);
 #[map]
 pub static ACKS: PerCpuArray<u64> = PerCpuArray::with_max_entries(1, 0);
 
+/// The number of frames that are neither IP nor ARP. A veth counts most of them as dropped.
+#[map]
+pub static STRAYS: PerCpuArray<u64> = PerCpuArray::with_max_entries(1, 0);
+
 /// Pongs by fate.
 #[map]
 pub static FATES: PerCpuArray<u64> = PerCpuArray::with_max_entries(Fate::ALL.len() as u32, 0);

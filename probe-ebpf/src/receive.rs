@@ -52,7 +52,7 @@ pub fn receive(
     }
     if settings.ports.is_for_beats(port) && datagram.probe == ProbeKind::Heartprobe {
         require_local(datagram.destination.0)?;
-        return beat((frame, tc), &datagram, settings);
+        return beat((frame, tc), &datagram, interface, settings);
     }
     Err(Foreign)
 }
@@ -66,6 +66,9 @@ fn other(
     interface: InterfaceIndex,
     settings: &Settings,
 ) -> Result<MessageFate, Foreign> {
+    if frame::is_stray(frame) {
+        maps::count(&maps::STRAYS, 0);
+    }
     let (version, (to, port), payload) = frame::destination(frame)?;
     let is_for_replies = settings.ports.contain(version as usize, port);
     if !is_for_replies && !settings.ports.is_for_beats(port) {
@@ -155,7 +158,7 @@ fn record(
         return maps::limited(fate);
     }
     if let Some(rtt) = rtt {
-        row.set_ingress(interface);
+        host.set_interface(interface);
         maps::observe(histogram, rtt);
         if let Some(exchange) = pong.exchange(row, rtt) {
             clock.set(exchange);
@@ -170,6 +173,7 @@ fn record(
 fn beat(
     frame: (&Frame, Option<&TcContext>),
     datagram: &Datagram,
+    interface: InterfaceIndex,
     settings: &Settings,
 ) -> Result<MessageFate, Foreign> {
     let (beat, key) = match Beat::verify_with_signer(&datagram.packet()?, &settings.keys) {
@@ -184,7 +188,9 @@ fn beat(
         return Err(Foreign);
     }
     if beat.is_for_daemon() {
-        return ack::acknowledge(frame, datagram, (&beat, key), entry, now).map(MessageFate::Acked);
+        let tag = ack::acknowledge(frame, datagram, (&beat, key), entry, now)?;
+        check.set_interface(interface);
+        return Ok(MessageFate::Acked(tag));
     }
     // Only the daemon knows the other monitors, which may relay beats.
     if !source.admits_beats_from(datagram.source.0) {
@@ -192,6 +198,12 @@ fn beat(
     }
     match beat.apply(row, now) {
         Ok(BeatFate::Stranger) | Err(_) => Err(Foreign),
-        Ok(fate) => Ok(MessageFate::Beat(fate)),
+        Ok(fate) => {
+            // A replayed beat says nothing about the sender's path.
+            if fate == BeatFate::Ok {
+                check.set_interface(interface);
+            }
+            Ok(MessageFate::Beat(fate))
+        }
     }
 }

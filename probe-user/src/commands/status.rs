@@ -353,6 +353,7 @@ fn other_notes(fleet: &FleetSummary, monitor: &str) -> impl Iterator<Item = Stri
     failures
         .chain(lists)
         .chain(fleet.unwatched_services.iter().cloned())
+        .chain(fleet.excused_pings.iter().cloned())
         .chain(actions::notes(fleet))
         .chain(notes)
         .chain(archive)

@@ -25,17 +25,18 @@ mod routes;
 
 use std::net::IpAddr;
 
+use heartprobe_values::egress::Egress;
 use probe_common::index::InterfaceIndex;
 
 pub use self::{
     carrier::{carriers, read_links},
-    diversions::Diversions,
+    diversions::{Diversions, Region},
     follow::{NetworkFollower, SimulatedNetlink, follow},
     gro::enable_gro,
     limits::{Conntrack, NeighbourTable},
-    link::{Exit, Link},
+    link::{Exit, LOOPBACK, Link},
     local::local_prefixes,
-    losses::{FrameLoss, FrameLosses, received_frames},
+    losses::{FrameLoss, FrameLosses, VethFacts, received_frames},
     neighbour::{Neighbour, NeighbourUpdate},
     netlink::{Netlink, Sources},
     route_filter::RouteFilter,
@@ -49,6 +50,8 @@ pub struct Network {
     pub links: Vec<Link>,
     /// The interfaces that resolve no neighbours, such as an ipvlan in L3 mode.
     pub without_arp: Vec<InterfaceIndex>,
+    /// The veths with GRO, which gives them a receive ring.
+    pub veths_with_gro: Vec<InterfaceIndex>,
     /// The routes of the main and the local table. They are current only for the addresses that
     /// [`RouteFilter`] watches.
     pub routes: Routes,
@@ -73,6 +76,7 @@ impl Network {
         Self {
             links: vec![Link::unknown()],
             without_arp: Vec::new(),
+            veths_with_gro: Vec::new(),
             routes: Routes::all_by(InterfaceIndex::default()),
             diversions: Diversions::default(),
         }
@@ -81,6 +85,16 @@ impl Network {
     /// Returns the link of an interface.
     pub fn link(&self, index: InterfaceIndex) -> Option<&Link> {
         self.links.iter().find(|link| link.index == index)
+    }
+
+    /// Returns the path of the main table to an address, unless probes with this egress take
+    /// another one.
+    pub fn main_path(&self, address: IpAddr, egress: &Egress) -> Option<&RoutePath> {
+        let path = self.routes.path(self.routes.path_to(address)?);
+        let is_by = |name: &str| self.link(path.interface).is_some_and(|by| by.name == name);
+        let is_taken = egress.interface.as_deref().is_none_or(is_by)
+            && !self.diversions.use_other_table(address, egress.source);
+        is_taken.then_some(path)
     }
 
     /// Returns the distinct interfaces through which traffic for `interfaces` really leaves. For a VLAN that is its parent.

@@ -57,8 +57,10 @@ pub struct RouteRequest {
 
 /// How the targets of a fleet are reached.
 pub struct FleetRoutes {
-    /// The interfaces of their routes, each once, in order.
+    /// The interfaces of their routes in the main table, each once, in order.
     pub interfaces: Vec<InterfaceIndex>,
+    /// The further interfaces that `source_interface` or a routing rule selects.
+    pub other_interfaces: Vec<InterfaceIndex>,
     /// The links of these interfaces, and of the physical interfaces below them.
     pub links: Vec<Link>,
     /// Their next hops.
@@ -254,12 +256,14 @@ impl HopThread {
         let (network, routing) = (&self.network, &routed.routing);
         self.on_link.set_routing(routing, &self.hops);
         let interfaces = routing.interfaces(network);
-        let all: Vec<_> = routing.bound_in_use().chain(interfaces.clone()).collect();
+        let other_interfaces = routing.other_interfaces(network);
+        let all = [&*interfaces, &other_interfaces].concat();
         let load = FleetLoad::of(&request.fleet, network, routing, request.paths);
         self.last = Some(routed);
         FleetRoutes {
             links: links(network, &all),
             interfaces,
+            other_interfaces,
             hops,
             load,
         }
@@ -312,7 +316,8 @@ impl HopThread {
             .watch_only(fleet.whole().iter().filter_map(address));
         let network = self.netlink.filter.network().await;
         self.network = network.clone();
-        let routing = Routing::find(fleet, &network);
+        let mut routing = Routing::find(fleet, &network);
+        routing.ask_kernel(fleet, &self.netlink).await;
         self.uses_raw_frames = self.wants_raw_frames(request, &routing);
         let sources = self.sources(&network, &routing).await;
         // A patch looks up the old and the new target, so beyond half a rebuild is cheaper.

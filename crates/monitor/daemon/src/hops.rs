@@ -307,11 +307,10 @@ impl Hops {
 
     fn next(&self, target: &Target, inputs: HopInputs<'_>) -> Next {
         let routes = &inputs.network.routes;
-        let number = match inputs.routing.route(target, inputs.network) {
-            TargetRoute::None => return Next::Nowhere,
-            TargetRoute::Bound(interface) => return Next::Sockets(interface),
-            TargetRoute::Diverted(path) => return Next::Sockets(routes.path(path).interface),
-            TargetRoute::Path(path) => path,
+        let kind = inputs.routing.kind(target, inputs.network);
+        let TargetRoute::Path(number) = kind.route else {
+            let interface = inputs.routing.interface(&kind, inputs.network);
+            return interface.map_or(Next::Nowhere, Next::Sockets);
         };
         let path = routes.path(number);
         match (inputs.sources.by_path.get(&number), target.address) {

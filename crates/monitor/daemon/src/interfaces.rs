@@ -31,6 +31,9 @@ use super::{choice::Demand, load::FleetLoad};
 /// The message for an interface that does not work.
 const DOWN: &str = "down: pings through it do not count against the targets";
 
+/// Why an interface has no eBPF that the main table does not lead to.
+const NOT_IN_MAIN_TABLE: &str = "only `source_interface` or a routing rule leads there";
+
 /// What an interface uses in one direction, and why.
 struct Chosen<T> {
     engine: T,
@@ -116,6 +119,11 @@ impl Interfaces {
         }
     }
 
+    /// Returns how many frames the programs have seen that are neither IP nor ARP.
+    pub fn strays(&self) -> u64 {
+        self.kernel.as_ref().map_or(0, Kernel::strays)
+    }
+
     /// Sets keys, epoch, ports and classes of the programs.
     pub fn set(&mut self, settings: &Settings, classes: &[ProbePolicy]) -> anyhow::Result<()> {
         if let Some(kernel) = &mut self.kernel {
@@ -127,16 +135,20 @@ impl Interfaces {
 
     /// Sets up every interface in use (each once), and returns their engines. Programs stay on an interface that is no longer in
     /// use: its routes may be missing only because attaching them has reset the NIC.
+    ///
+    /// Sockets send all pings through the `others`, and no programs are attached to them.
     pub async fn follow(
         &mut self,
         network: &Network,
-        used: &[InterfaceIndex],
+        [used, others]: [&[InterfaceIndex]; 2],
         load: &FleetLoad,
         monitor: &Monitor,
     ) -> Vec<InterfaceEngine> {
         self.repair();
         self.set_addresses(network);
-        let links: Vec<_> = used.iter().filter_map(|&at| network.link(at)).collect();
+        let others = others.iter().filter(|index| !used.contains(index));
+        let links = used.iter().chain(others);
+        let links: Vec<_> = links.filter_map(|&at| network.link(at)).collect();
         let floods = self.receivers.floods(self.kernel.as_ref(), &links);
         if let Some(kernel) = &mut self.kernel {
             self.receivers
@@ -150,13 +162,22 @@ impl Interfaces {
                 rate: load.rates.get(&link.index).copied().unwrap_or_default(),
                 is_flooded: floods.contains(&link.index),
             };
+            let is_used = used.contains(&link.index);
             let (kernel, senders) = (self.kernel.as_mut(), &mut self.senders);
-            let receive = self
-                .receivers
-                .attach(kernel, link, demand, senders, monitor);
-            let receive = receive.await;
-            let transmit = self.senders.open(link, demand, receive.engine, monitor);
-            let transmit = transmit.await;
+            let lacks_programs = |kernel: &&mut Kernel| kernel.attached(link.index).is_none();
+            let receive = if !is_used && kernel.as_ref().is_some_and(lacks_programs) {
+                Chosen::instead(Receive::Socket, NOT_IN_MAIN_TABLE)
+            } else {
+                (self
+                    .receivers
+                    .attach(kernel, link, demand, senders, monitor))
+                .await
+            };
+            let transmit = if is_used {
+                (self.senders.open(link, demand, receive.engine, monitor)).await
+            } else {
+                Chosen::new(Transmit::Socket, EngineReason::Configured)
+            };
             // A link that is down refuses nothing: the end of the last monitor may have reset it, and so would each further start.
             if transmit.engine == Transmit::Socket && link.works {
                 let refusal = transmit.obstacle.as_ref();

@@ -7,6 +7,7 @@ mod changes;
 mod choice;
 mod crash_loop;
 mod discovery;
+mod excuses;
 mod follow;
 mod hop_finder;
 mod hops;

@@ -23,6 +23,8 @@ pub struct FleetLoad {
     pub rate: f64,
     /// The same by the interface that they leave by: for a VLAN that is its parent.
     pub rates: BTreeMap<InterfaceIndex, f64>,
+    /// Probes of all kinds a second, by the interface of their route.
+    pub probe_rates: BTreeMap<InterfaceIndex, f64>,
     /// The heartbeats a second that the configured services are expected to send.
     pub beat_rate: f64,
     /// The flows that conntrack has if sockets send all pings.
@@ -53,6 +55,9 @@ impl FleetLoad {
                 continue;
             }
             let rate = count * class.ping_rate();
+            if let Some(interface) = routing.interface(kind, network) {
+                *load.probe_rates.entry(interface).or_default() += rate;
+            }
             if class.probe.is_connection() {
                 load.connections += rate * class.timeout.as_secs_f64();
             }

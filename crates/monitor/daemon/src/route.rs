@@ -5,14 +5,16 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use heartprobe_fleet::{Class, Fleet};
 use heartprobe_metrics::Receive;
-use heartprobe_net::network::{Conntrack, FrameLosses, Link, Network, carriers};
+use heartprobe_net::network::{Conntrack, FrameLosses, Link, Network, VethFacts, carriers};
+use heartprobe_os::clock;
 use heartprobe_pipeline::Monitor;
 use heartprobe_rows::outages::Interface;
 use heartprobe_time::Moment;
-use probe_common::{index::InterfaceIndex, siphash::identity};
+use probe_common::index::InterfaceIndex;
 use tokio::sync::watch;
 
 use super::{
+    excuses::ExcuseWatch,
     hop_finder::{FleetRoutes, HopFinder, RouteRequest},
     interfaces::Interfaces,
     link_check::LinkCheck,
@@ -22,10 +24,11 @@ use super::{
 /// How the fleet uses this machine's network.
 #[derive(Default)]
 struct Usage {
-    /// The interfaces through which targets are reached.
-    interfaces: Vec<InterfaceIndex>,
+    /// The interfaces through which targets are reached: by the main table, and otherwise.
+    interfaces: [Vec<InterfaceIndex>; 2],
     load: FleetLoad,
     frame_losses: FrameLosses,
+    excuses: ExcuseWatch,
     /// How many warnings about the kernel's tables applied at the last check.
     warnings: usize,
     /// When the links were last read for a death, and those whose change the kernel had not reported by then.
@@ -107,27 +110,40 @@ impl Router {
         routes: FleetRoutes,
     ) {
         let hops = routes.hops;
+        let network = self.network.borrow().clone();
+        let has_failed =
+            |&index: &InterfaceIndex| network.link(index).is_none_or(|link| !link.works);
+        let earlier = monitor.hop_interfaces().iter();
+        let failed: Vec<_> = earlier
+            .map(|&index| Some(index).filter(has_failed))
+            .collect();
         // The prober must know a number before it is in a row.
         monitor.set_links(routes.links, hops.interfaces);
-        let rows = monitor.live.observed.table.rows();
+        let now = clock::monotonic();
         for (target, hop) in hops.numbers {
             debug_assert!(fleet.target(target).is_some(), "hops of another fleet");
-            rows[target].set_hop(hop);
+            monitor.live.observed.set_hop(target, hop, &failed, now);
         }
         self.hops_due |= hops.is_short;
-        (self.usage.interfaces, self.usage.load) = (routes.interfaces, routes.load);
+        self.usage.interfaces = [routes.interfaces, routes.other_interfaces];
+        self.usage.load = routes.load;
         self.update_engines(monitor).await;
     }
 
     /// Updates the engines of every interface in use.
     pub(super) async fn update_engines(&mut self, monitor: &mut Monitor) {
         let network = self.network.borrow().clone();
-        let served = network.served(&self.usage.interfaces);
+        let [used, others] = self
+            .usage
+            .interfaces
+            .each_ref()
+            .map(|of| network.served(of));
         let engines = self
             .interfaces
-            .follow(&network, &served, &self.usage.load, monitor);
+            .follow(&network, [&used, &others], &self.usage.load, monitor);
         let engines = engines.await;
         self.warn_of_limits();
+        self.warn_of_excuses(monitor, &network);
         monitor.metrics.set_engines(engines);
         self.update_interfaces(monitor, &network);
     }
@@ -135,13 +151,42 @@ impl Router {
     /// Tells the probers about frames that the interfaces in use have dropped since the last call.
     pub(super) fn poll_frame_losses(&mut self, monitor: &mut Monitor) {
         let network = self.network.borrow().clone();
-        let served = network.served(&self.usage.interfaces);
-        let links = served.iter().filter_map(|&index| network.link(index));
-        for link in links.filter(|link| !link.loopback) {
-            if let Some(loss) = self.usage.frame_losses.poll(link) {
+        for (link, veth) in self.nics(monitor, &network) {
+            if let Some(loss) = self.usage.frame_losses.poll(link, veth) {
                 monitor.lose_frames(loss);
             }
         }
+    }
+
+    /// Returns the interfaces in use that can lose frames.
+    fn nics<'a>(&self, monitor: &Monitor, network: &'a Network) -> Vec<(&'a Link, VethFacts)> {
+        let facts = |link: &Link| VethFacts {
+            has_ring: network.veths_with_gro.contains(&link.index)
+                || receiver(monitor, link) == Receive::XdpNative,
+            strays: self.interfaces.strays(),
+        };
+        let served = network.served(&self.usage.interfaces.concat());
+        let links = served.into_iter().filter_map(|index| network.link(index));
+        let links = links.filter(|link| !link.loopback);
+        let veth = |link: &Link| {
+            if link.is_veth {
+                facts(link)
+            } else {
+                VethFacts::default()
+            }
+        };
+        links.map(|link| (link, veth(link))).collect()
+    }
+
+    /// Tells the log and `status` about interfaces whose missed pings are often excused.
+    fn warn_of_excuses(&mut self, monitor: &Monitor, network: &Network) {
+        let (usage, now) = (&mut self.usage, clock::monotonic());
+        usage.excuses.add(monitor.live.observed.excused.take(), now);
+        let counter = |nic| usage.frame_losses.counter(nic);
+        let notes = usage
+            .excuses
+            .report(&usage.load.probe_rates, network, counter);
+        monitor.metrics.excused_pings.store(notes.into());
     }
 
     /// Warns when the fleet may fill a table of the kernel that it did not endanger before.
@@ -157,17 +202,8 @@ impl Router {
 
     /// Tells the probers which interfaces work, and at which of them eBPF receives.
     fn update_interfaces(&mut self, monitor: &mut Monitor, network: &Network) {
-        let mut lossy = network.served(&self.usage.interfaces);
-        lossy.retain(|&index| {
-            let link = network.link(index);
-            link.is_some_and(|link| self.usage.frame_losses.is_lossy(link))
-        });
-        let engines = monitor.metrics.engines();
-        let has_xdp = |index| {
-            let name = &network.link(index)?.name;
-            let engine = engines.iter().find(|engine| engine.interface == *name)?;
-            Some(engine.receive != Receive::Socket)
-        };
+        let mut lossy = self.nics(monitor, network);
+        lossy.retain(|&(link, veth)| self.usage.frame_losses.is_lossy(link, veth));
         let newest = network.links.iter().map(|link| {
             let mut unreported = self.usage.unreported.iter();
             unreported
@@ -175,28 +211,34 @@ impl Router {
                 .unwrap_or(link)
         });
         let carriers = carriers(&newest.collect::<Vec<_>>());
-        let interfaces =
-            network
-                .links
-                .iter()
-                .zip(carriers)
-                .map(|(link, (works, carrier_changes))| {
-                    let exit = network.exit(link.index);
-                    let parent = exit.map_or(link.index, |exit| exit.interface);
-                    Interface {
-                        index: link.index,
-                        name: identity(&link.name),
-                        has_targets: self.usage.interfaces.contains(&link.index),
-                        parent,
-                        works,
-                        carrier_changes,
-                        has_xdp: exit
-                            .and_then(|exit| has_xdp(exit.interface))
-                            .unwrap_or(false),
-                        is_lossy: lossy.contains(&parent),
-                    }
-                });
-        let interfaces: Vec<_> = interfaces.collect();
+        let used = self.usage.interfaces.concat();
+        let describe = |(link, (works, carrier_changes)): (&Link, _)| {
+            let exit = network.exit(link.index);
+            let nic = exit.and_then(|exit| network.link(exit.interface));
+            let parent = nic.map_or(link.index, |nic| nic.index);
+            Interface {
+                index: link.index,
+                name: link.name.as_str().into(),
+                has_targets: used.contains(&link.index),
+                parent,
+                works,
+                carrier_changes,
+                has_xdp: nic.is_some_and(|nic| receiver(monitor, nic) != Receive::Socket),
+                is_lossy: lossy.iter().any(|(nic, _)| nic.index == parent),
+            }
+        };
+        let own: Vec<_> = network.links.iter().zip(carriers).map(describe).collect();
+        // Native XDP on a bond names the member that a frame arrived on. Any member will do for
+        // the next frame, so each stands for the bond.
+        let as_received = |(link, interface): (&Link, &Interface)| {
+            let is_bond = |master: &&Interface| master.has_xdp && link.master == Some(master.index);
+            let bond = own.iter().find(is_bond).filter(|_| !interface.has_targets);
+            Interface {
+                index: link.index,
+                ..bond.unwrap_or(interface).clone()
+            }
+        };
+        let interfaces: Vec<_> = network.links.iter().zip(&own).map(as_received).collect();
         monitor.set_interfaces(&interfaces, self.usage.links_checked);
     }
 
@@ -211,4 +253,11 @@ impl Router {
             .set(&monitor.settings, &classes)
             .context("telling the kernel's programs what to receive")
     }
+}
+
+/// Returns what receives the pongs on a link.
+fn receiver(monitor: &Monitor, link: &Link) -> Receive {
+    let engines = monitor.metrics.engines();
+    let engine = engines.iter().find(|engine| engine.interface == link.name);
+    engine.map_or(Receive::Socket, |engine| engine.receive)
 }

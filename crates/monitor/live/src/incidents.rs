@@ -15,7 +15,7 @@ use std::{
 };
 
 use arc_swap::ArcSwap;
-use heartprobe_fleet::Fleet;
+use heartprobe_fleet::{Class, Fleet};
 use heartprobe_incident_types::{
     Domains, Headline, Incident, IncidentSettings, PagingIndex, Release, text::Locale,
 };
@@ -301,7 +301,7 @@ impl IncidentBoard {
         });
         let (domains, _) = cached.get_or_insert_with(|| {
             (
-                Domains::new(fleet, |ip| gateway(&network, ip)).into(),
+                Domains::new(fleet, |to| gateway(&network, to)).into(),
                 network,
             )
         });
@@ -314,15 +314,15 @@ impl IncidentBoard {
             && let Some((old, network)) =
                 cached.take_if(|(old, _)| !Arc::ptr_eq(old.fleet(), fleet))
             && let Some(patched) =
-                Arc::unwrap_or_clone(old).patched(fleet, &|ip| gateway(&network, ip))
+                Arc::unwrap_or_clone(old).patched(fleet, &|to| gateway(&network, to))
         {
             *cached = Some((patched.into(), network));
         }
     }
 }
 
-fn gateway(network: &Network, to: IpAddr) -> Option<IpAddr> {
-    network.routes.path(network.routes.path_to(to)?).gateway
+fn gateway(network: &Network, (to, class): (IpAddr, &Class)) -> Option<IpAddr> {
+    network.main_path(to, &class.egress)?.gateway
 }
 
 #[cfg(test)]

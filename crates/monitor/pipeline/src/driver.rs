@@ -173,7 +173,7 @@ impl Driver {
                     kernel.keep(&links);
                 }
                 if let Some(engines) = self.engines.real() {
-                    engines.sockets.set_links(&links);
+                    engines.sockets.set_links(&links, &interfaces);
                 }
                 self.prober.set_links(links, interfaces);
             }

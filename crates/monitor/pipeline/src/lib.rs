@@ -411,15 +411,22 @@ impl Monitor {
     /// Sets the links that targets are reached through, see [`Prober::set_links`].
     pub fn set_links(&mut self, links: Vec<Link>, interfaces: Arc<[InterfaceIndex]>) {
         self.command(|| ProberCommand::Links(links.clone(), interfaces.clone()));
+        self.obstacles().set_hops(interfaces.clone());
         self.links = (links, interfaces);
+    }
+
+    /// Returns the interface of each next hop, as [`Self::set_links`] last got them.
+    pub fn hop_interfaces(&self) -> &[InterfaceIndex] {
+        &self.links.1
+    }
+
+    fn obstacles(&self) -> Arc<incidents::Obstacles> {
+        self.live.extensions.board()
     }
 
     /// Sets the routes to the targets, by which a mass failure can name the common interface or gateway.
     pub fn set_network(&self, network: Arc<Network>) {
-        self.live
-            .extensions
-            .board::<incidents::Obstacles>()
-            .set_network(network.clone());
+        self.obstacles().set_network(network.clone());
         // Each monitor of a cluster has its own gateways, but all must agree on a scope.
         if self.cluster.is_none() {
             self.live.incidents.network.store(network.clone());
@@ -430,6 +437,7 @@ impl Monitor {
 
     /// Sets all interfaces of the machine, since replies and beats can arrive on any. They were read no earlier than `checked`.
     pub fn set_interfaces(&self, interfaces: &[Interface], checked: Moment) {
+        self.obstacles().set_interfaces(interfaces);
         self.command(|| ProberCommand::Interfaces(interfaces.to_vec(), checked));
     }
 

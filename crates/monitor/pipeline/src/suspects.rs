@@ -249,9 +249,7 @@ impl Surroundings {
         if self.maintenance.contains_key(&index) {
             return None;
         }
-        let routes = &self.network.routes;
-        let path = target.address.and_then(|at| routes.path_to(at.ip()));
-        let path = path.map(|path| routes.path(path));
+        let path = (target.address).and_then(|at| self.network.main_path(at.ip(), &class.egress));
         let path = path.filter(|path| path.interface != InterfaceIndex::default());
         Some(Location {
             interface: path.map(|path| path.interface),

@@ -26,7 +26,7 @@ use std::{
 
 use heartprobe_metrics::{MonitorMetrics, Receive};
 use heartprobe_net::{
-    network::Link,
+    network::{LOOPBACK, Link},
     udp::{Inbox, Outbox, ReceivedDatagram, Rejection, Socket, Watch},
 };
 use heartprobe_os::{clock, log_limit::LogLimit};
@@ -41,7 +41,7 @@ use heartprobe_rows::{
 use heartprobe_time::Moment;
 use probe_common::{
     icmp::Echo,
-    index::TargetIndex,
+    index::{HopIndex, InterfaceIndex, TargetIndex},
     maps::{Fate, ProbeKind, ProbePolicy, Settings},
     pong::Pong,
     ports::PORTS,
@@ -77,6 +77,8 @@ pub struct SocketEngine {
     staged: Vec<usize>,
     traffic_class: u8,
     allows_fragments: bool,
+    /// The next hop of targets on this machine.
+    local_hop: Option<HopIndex>,
     watch: Watch,
     inbox: Inbox,
     /// Pings since the sockets were last read. If a turn read fewer pongs than that, a busy monitor would fill its own buffers.
@@ -200,6 +202,7 @@ impl SocketEngine {
             staged: Vec::new(),
             traffic_class: 0,
             allows_fragments: true,
+            local_hop: None,
             sent: 0,
             rate: SendRate::default(),
             patience: Patience::default(),
@@ -230,11 +233,13 @@ impl SocketEngine {
         }
     }
 
-    /// Sets the links that pings leave by. A link that is too small for a ping may drop the pongs,
-    /// so the kernel must then refuse the pings instead of fragmenting them.
-    pub fn set_links(&mut self, links: &[Link]) {
+    /// Sets the links that pings leave by, and the interface of each next hop. A link that is too
+    /// small for a ping may drop the pongs, so the kernel must then refuse to fragment the pings.
+    pub fn set_links(&mut self, links: &[Link], hops: &[InterfaceIndex]) {
         /// An MTU of 0 is not known.
         const TOO_SMALL: Range<u32> = 1..92;
+        let local = hops.iter().position(|&interface| interface == LOOPBACK);
+        self.local_hop = local.map(|hop| HopIndex(hop as u32));
         let is_allowed = !links.iter().any(|link| TOO_SMALL.contains(&link.mtu));
         if std::mem::replace(&mut self.allows_fragments, is_allowed) != is_allowed {
             let mut sockets = self.channels.iter().map(|channel| &channel.socket);
@@ -343,7 +348,7 @@ impl SocketEngine {
             let probe = channel.probe;
             let (until, lost) = read(&channel.socket, &mut self.inbox, BATCH, sent, |datagram| {
                 let settings = &self.settings;
-                let fate = receive(
+                let (fate, answered) = receive(
                     datagram,
                     probe,
                     table,
@@ -353,11 +358,21 @@ impl SocketEngine {
                     &mut self.overdue,
                 );
                 self.counters.count(fate);
-                if datagram.interface != interface {
-                    self.counters.count_replies(interface, replies);
-                    (interface, replies) = (datagram.interface, 0);
+                if let Some(target) = answered {
+                    // For a local packet, the kernel names the interface that has the address.
+                    let is_local = self.local_hop == Some(table.rows()[target].hop());
+                    let arrival = if is_local {
+                        LOOPBACK
+                    } else {
+                        datagram.interface
+                    };
+                    table.hosts()[target].set_interface(arrival);
+                    if arrival != interface {
+                        self.counters.count_replies(interface, replies);
+                        (interface, replies) = (arrival, 0);
+                    }
+                    replies += 1;
                 }
-                replies += u64::from(matches!(fate, Fate::Ok | Fate::Late));
                 if fate == Fate::Forged
                     && let Some(times) = self
                         .log_limit
@@ -429,7 +444,7 @@ impl PingChannel {
     }
 }
 
-/// Judges one datagram, and records it if it counts.
+/// Judges one datagram, and records it if it counts. Then it also returns the target.
 fn receive(
     datagram: &ReceivedDatagram<'_>,
     probe: ProbeKind,
@@ -438,23 +453,22 @@ fn receive(
     settings: &Settings,
     counters: &ReceiveCounters,
     overdue: &mut Vec<OverdueReply>,
-) -> Fate {
+) -> (Fate, Option<TargetIndex>) {
     let pong = match verify(datagram, probe, table.rows(), settings) {
         Ok(pong) => pong,
-        Err(fate) => return fate,
+        Err(fate) => return (fate, None),
     };
     let target = pong.target();
     let row = table.rows().get(target.get());
     let class = row.and_then(|row| classes.get(row.class().get()));
     let (Some(row), Some(class)) = (row, class) else {
-        return Fate::Stale;
+        return (Fate::Stale, None);
     };
     let port = probe.source_port(datagram.source.port());
     let source = (datagram.source.ip().into(), port);
     let host = &table.hosts()[target];
     let (fate, rtt) = pong.apply_checked(row, host, class, source, datagram.received.0);
     if let Some(rtt) = rtt {
-        row.set_ingress(datagram.interface);
         counters.observe(class.group, rtt.into());
         if let Some(exchange) = pong.exchange(row, rtt) {
             table.clocks()[target].set(exchange);
@@ -468,7 +482,7 @@ fn receive(
             datagram.received,
         ));
     }
-    fate
+    (fate, rtt.map(|_| target))
 }
 
 /// Returns the pong of a datagram, if its tag is valid.

@@ -115,6 +115,7 @@ impl Kernel {
                 beats: maps::open(&ebpf, "BEATS")?,
                 acks: maps::open(&ebpf, "ACKS")?,
                 taken_acks: AtomicU64::new(0),
+                strays: maps::open(&ebpf, "STRAYS")?,
                 pages: Arc::new(Pages::open(&ebpf, table.clone(), sizes.targets)?),
             }),
             table,
@@ -207,6 +208,12 @@ impl Kernel {
         fates.into_iter().chain(beats).sum()
     }
 
+    /// Returns how many frames the programs have seen that are neither IP nor ARP.
+    pub fn strays(&self) -> u64 {
+        let [strays] = maps::counts(&self.counters.strays);
+        strays
+    }
+
     /// Returns the programs' counters, which any thread can read.
     pub fn counters(&self) -> Arc<Counters> {
         Arc::clone(&self.counters)
@@ -229,6 +236,7 @@ pub struct Counters {
     beats: PerCpuArray<MapData, u64>,
     acks: PerCpuArray<MapData, u64>,
     taken_acks: AtomicU64,
+    strays: PerCpuArray<MapData, u64>,
     pages: Arc<Pages>,
 }
 

@@ -48,6 +48,8 @@ pub struct MonitorMetrics {
     config: Mutex<ReadResult>,
     engines: ArcSwap<Vec<InterfaceEngine>>,
     ebpf_obstacle: ArcSwapOption<String>,
+    /// A sentence for each interface whose missed pings are often excused.
+    pub excused_pings: ArcSwap<Vec<String>>,
     groups: CountersByGroup,
     earlier: EarlierTotals,
     registry: Registry,
@@ -84,6 +86,7 @@ impl MonitorMetrics {
             config: Mutex::default(),
             engines: ArcSwap::default(),
             ebpf_obstacle: ArcSwapOption::default(),
+            excused_pings: ArcSwap::default(),
             groups: CountersByGroup::default(),
             earlier: EarlierTotals::default(),
             registry,

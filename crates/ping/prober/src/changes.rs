@@ -177,6 +177,7 @@ impl Prober {
                     self.context.observed.recent_pings.clear(target);
                     self.context.observed.table.clocks()[target].clear();
                     self.context.observed.table.hosts()[target].clear();
+                    self.context.observed.forget_path(target);
                     self.context.row(target).clear();
                 }
                 false
@@ -264,6 +265,9 @@ impl Prober {
         let class = self.context.fleet.class_of(target);
         if has_moved || !class.pinged || class.probe != Probe::Heartprobe {
             check.clear();
+        }
+        if has_moved {
+            self.context.observed.forget_path(index);
         }
         check.refuse_only(rival_of(&self.context, index));
         if !self

@@ -8,7 +8,7 @@ use heartprobe_net::network::Link;
 use heartprobe_rows::{
     Observed,
     in_flight::PingInFlight,
-    outages::{LocalOutages, Port},
+    outages::{Excuse, HostPath, LocalOutages, Port},
 };
 use probe_common::{
     index::{InterfaceIndex, ServiceIndex, TargetIndex},
@@ -78,16 +78,17 @@ impl Context {
         self.share.of == 1 || self.schedule.has(target)
     }
 
-    /// Returns whether this machine may have lost a ping or its pong.
-    pub(crate) fn may_have_lost(&self, row: &Row, flight: PingInFlight) -> bool {
-        let interface = self.interface(row);
+    /// Returns why this machine may have lost a ping or its pong.
+    pub(crate) fn excuse(&self, row: &Row, flight: PingInFlight) -> Option<Excuse> {
         let is_ipv6 = row.address().is_some_and(|(ip, _)| ip.v4().is_none());
-        self.ports.first[usize::from(is_ipv6)].is_some_and(|first| {
-            let number = first.get().wrapping_add(self.port(row, flight).into());
-            let port = Port { is_ipv6, number };
-            self.outages
-                .may_have_lost(interface, row.ingress(), port, flight.at)
-        })
+        let first = self.ports.first[usize::from(is_ipv6)]?;
+        let number = first.get().wrapping_add(self.port(row, flight).into());
+        let path = self.host_path(flight.target);
+        (self.outages).excuse(&path, Port { is_ipv6, number }, flight.at)
+    }
+
+    pub(crate) fn may_have_lost(&self, row: &Row, flight: PingInFlight) -> bool {
+        self.excuse(row, flight).is_some()
     }
 
     /// Returns the source port of a ping, as an offset from the first port.
@@ -115,10 +116,8 @@ impl Context {
         }
     }
 
-    /// Returns the interface that the target's pings leave by.
-    pub(crate) fn interface(&self, row: &Row) -> InterfaceIndex {
-        let interface = self.interfaces.get(row.hop().get());
-        interface.copied().unwrap_or_default()
+    pub(crate) fn host_path(&self, target: TargetIndex) -> HostPath {
+        self.observed.host_path(target, &self.interfaces)
     }
 
     pub(crate) fn service_name(&self, service: ServiceIndex) -> Arc<str> {

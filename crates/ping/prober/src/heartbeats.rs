@@ -10,6 +10,7 @@ mod hosts;
 mod judge;
 mod kernel;
 mod known;
+mod links;
 mod namesakes;
 mod notes;
 mod owners;

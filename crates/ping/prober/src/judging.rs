@@ -12,7 +12,9 @@ use std::hint::black_box;
 
 use heartprobe_fleet::Class;
 use heartprobe_os::clock::Clock;
-use heartprobe_rows::{engine::BATCH, in_flight::PingInFlight, recent_pings::PingResult};
+use heartprobe_rows::{
+    engine::BATCH, in_flight::PingInFlight, outages::Excuse, recent_pings::PingResult,
+};
 use heartprobe_time::{Moment, nanos};
 use heartprobe_verdicts::{
     confirm::SuspicionReason,
@@ -115,14 +117,13 @@ impl Prober {
                 record_result(&self.context, flight, PingResult::Missed);
                 Outcome::Missed
             }
-            PingAnswer::None if self.claim_lost_frame(row, flight) => {
+            PingAnswer::None if let Some(excuse) = self.claim_lost_frame(row, flight) => {
                 self.context.metrics.pings.unsent.inc();
-                record_result(&self.context, flight, PingResult::Unsent);
+                self.record_excuse(flight, excuse);
                 Outcome::Unsent
             }
-            PingAnswer::None if self.context.may_have_lost(row, flight) => {
-                self.fitness.need_return_link(&self.context, row);
-                record_result(&self.context, flight, PingResult::Unsent);
+            PingAnswer::None if let Some(excuse) = self.context.excuse(row, flight) => {
+                self.record_excuse(flight, excuse);
                 Outcome::Unsent
             }
             PingAnswer::None => {
@@ -162,9 +163,9 @@ impl Prober {
     }
 
     /// Counts an unanswered ping that says nothing about its target's state.
-    fn count_without_verdict(&self, row: &Row, flight: PingInFlight, before: PingState) {
-        if self.context.may_have_lost(row, flight) {
-            record_result(&self.context, flight, PingResult::Unsent);
+    fn count_without_verdict(&mut self, row: &Row, flight: PingInFlight, before: PingState) {
+        if let Some(excuse) = self.context.excuse(row, flight) {
+            self.record_excuse(flight, excuse);
         } else {
             let class = self.context.class(row);
             self.context.metrics.count_missed(class.group, before.state);
@@ -185,6 +186,15 @@ impl Prober {
         before.missed < class.policy.dead_after
             && !matches!(before.state, State::Dead | State::Pending | State::Unknown)
             && !self.heartbeats.is_restarting(target)
+    }
+
+    fn record_excuse(&mut self, flight: PingInFlight, excuse: Excuse) {
+        record_result(&self.context, flight, PingResult::Unsent);
+        let path = self.context.host_path(flight.target);
+        self.fitness.need_links(&mut self.context.outages, &path);
+        if flight.is_scheduled {
+            self.fitness.count_excuse(path.outgoing, excuse);
+        }
     }
 
     fn record_miss(&mut self, row: &Row, flight: PingInFlight, before: PingState) {
@@ -211,6 +221,9 @@ impl Prober {
         self.heartbeats
             .note_answer(target, flight.at, self.ports.needs_sockets(target));
         self.fitness.answer(flight.at);
+        if self.context.outages.has_link_failed() {
+            observed.path_history.note_answer(target, flight.at);
+        }
         self.follow_ups.retries.answer(row, flight.at, now);
         // A retry leaves together with the requests to witnesses, and outdates their reports.
         self.follow_ups
@@ -246,15 +259,16 @@ impl Prober {
         }
     }
 
-    /// Returns whether a frame that this machine dropped explains a missing pong. That counts only for the first ping in a row
+    /// Returns an excuse if a frame that this machine dropped explains a missing pong. That counts only for the first ping in a row
     /// without a pong: otherwise a NIC that always drops a few frames would hide a dead host.
-    fn claim_lost_frame(&mut self, row: &Row, flight: PingInFlight) -> bool {
+    fn claim_lost_frame(&mut self, row: &Row, flight: PingInFlight) -> Option<Excuse> {
         let state = self.context.observed.target_states.get(flight.target);
+        if state.missed > 0 || state.is_blind() {
+            return None;
+        }
         let end = flight.at + u64::from(self.context.classes[row.class()].timeout_ns);
-        let interface = self.context.interface(row);
-        state.missed == 0
-            && !state.is_blind()
-            && (self.context.outages).claim_lost_frame(interface, row.ingress(), (flight.at, end))
+        let path = self.context.host_path(flight.target);
+        (self.context.outages).claim_lost_frame(&path, (flight.at, end))
     }
 
     /// Returns whether the host's newest pong reported more load than its policy allows.

@@ -8,9 +8,10 @@ use std::{
 
 use arc_swap::ArcSwapOption;
 use heartprobe_time::Moment;
+use heartprobe_verdicts::verdict::State;
 use probe_common::{
     beat::{Beat, BeatFate},
-    index::TargetIndex,
+    index::{HopIndex, InterfaceIndex, ServiceIndex, TargetIndex},
     wire::{HEALTH_UNKNOWN, Message},
 };
 
@@ -19,6 +20,7 @@ use crate::{
     findings::ConnectionFindings,
     histograms::RttHistograms,
     neighbours::SharedNeighbours,
+    outages::{ExcusedPings, HostPath, Interface, LocalOutages, PathHistory},
     path_quality::PathQuality,
     paths::Paths,
     probers::ProberHealth,
@@ -74,6 +76,10 @@ pub struct Observed {
     pub connections: ConnectionFindings,
     /// The targets on this machine's own links.
     pub neighbours: SharedNeighbours,
+    /// When each target last answered, and which failed link its route has left.
+    pub path_history: PathHistory,
+    /// The missed pings that outages of this machine have excused.
+    pub excused: ExcusedPings,
     /// When the newest answered ping of any prober left, ns. Kept only while no link is known.
     pub last_answered: AtomicU64,
     /// Which silent targets other hosts reach; `None` unless a feature finds that out.
@@ -101,6 +107,8 @@ impl Observed {
             quality: PathQuality::new(targets),
             connections: ConnectionFindings::new(targets),
             neighbours: SharedNeighbours::default(),
+            path_history: PathHistory::new(targets),
+            excused: ExcusedPings::default(),
             last_answered: AtomicU64::new(0),
             sightings: ArcSwapOption::empty(),
             wrong_keys: Arc::default(),
@@ -109,6 +117,76 @@ impl Observed {
             long_stop: OnceLock::new(),
             table,
         }
+    }
+
+    /// Sets the next hop of a target. `failed` has the interface of each earlier next hop, if that
+    /// interface is down. Only for the daemon.
+    pub fn set_hop(
+        &self,
+        target: TargetIndex,
+        hop: HopIndex,
+        failed: &[Option<InterfaceIndex>],
+        now: Moment,
+    ) {
+        let row = &self.table.rows()[target];
+        if let Some(&Some(link)) = failed.get(row.hop().get())
+            && link.is_known()
+            && row.hop() != hop
+        {
+            self.path_history.reroute(target, link, now);
+        }
+        row.set_hop(hop);
+    }
+
+    /// Returns the links of a target. `hops` has the interface of each next hop.
+    pub fn host_path(&self, target: TargetIndex, hops: &[InterfaceIndex]) -> HostPath {
+        let outgoing = hops.get(self.table.rows()[target].hop().get());
+        HostPath {
+            outgoing: outgoing.copied().unwrap_or_default(),
+            incoming: self.table.hosts()[target].interface(),
+            ..self.path_history.path(target)
+        }
+    }
+
+    /// Forgets the links of a target, because it is removed or has another address.
+    pub fn forget_path(&self, target: TargetIndex) {
+        self.table.hosts()[target].set_interface(InterfaceIndex::default());
+        self.path_history.clear(target);
+    }
+
+    /// Returns the failed link that hides a target or one of these services, if there is one.
+    pub fn failed_link<'a>(
+        &self,
+        outages: &'a LocalOutages,
+        hops: &[InterfaceIndex],
+        target: TargetIndex,
+        services: impl Iterator<Item = ServiceIndex>,
+    ) -> Option<&'a Interface> {
+        let of_service = |service| {
+            let row = self.sessions.row_index(service);
+            let path = HostPath {
+                incoming: self.table.hosts()[row].interface(),
+                heard: Moment(self.table.rows()[row].newest_beat().at),
+                ..HostPath::default()
+            };
+            (path, self.sessions.state(service) == State::Unknown)
+        };
+        let services: Vec<_> = services.map(of_service).collect();
+        let host = self.host_path(target, hops);
+        let failed = |link, path: &HostPath| {
+            // A beat shows that its own link works, whatever the kernel says.
+            let beats = services
+                .iter()
+                .filter(|(of, _)| outages.is_on(of.incoming, link));
+            let heard = beats.fold(path.heard, |heard, (of, _)| heard.max(of.heard));
+            (outages.works_since([link], &HostPath { heard, ..*path })).err()
+        };
+        let mut hidden = services.iter().filter(|&&(_, is_hidden)| is_hidden);
+        (hidden.find_map(|(path, _)| failed(path.incoming, path))).or_else(|| {
+            host.interfaces()
+                .into_iter()
+                .find_map(|link| failed(link, &host))
+        })
     }
 
     /// Records the answer to a probe that connects. Its time may exceed the 32 bits of a row.

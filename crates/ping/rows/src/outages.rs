@@ -1,70 +1,48 @@
 //! Receive outages: times in which this monitor could not receive, so that silence proves nothing.
 //!
-//! Pings, beats and confirmation ask the same question: since when has the monitor been able to receive without a break? Messages
-//! sent before that may have been lost on this machine. So only the end of the last outage is stored, for each cause:
+//! Pings and beats ask the same question: since when has the monitor been able to receive without a
+//! break? Messages sent before that may have been lost on this machine. So only the end of the last
+//! outage is stored, for each cause:
 //!
 //! | cause | what it hides |
 //! | --- | --- |
-//! | an interface was down, lost many frames, or has just recovered | what comes in by that interface |
-//! | the buffer of a socket was full | what comes in at the port of that socket |
+//! | an interface was down, or has just come up | the hosts that need it, unless heard since |
+//! | an interface lost many frames | what arrives by that interface |
+//! | the buffer of a socket was full | what arrives at the port of that socket |
 //! | the monitor was stopped, or its machine suspended | everything |
 //!
-//! For sessions, the prober also remembers earlier pauses and overflows, because these can recur.
-//!
-//! A few lost frames do not make an outage. Each of them explains one missing pong, see [`LocalOutages::claim_lost_frame`].
-//!
-//! The outage of a removed interface, such as a tunnel, lasts until an interface of the same name
-//! is up, or the host is routed through a new one.
+//! What the monitor has heard counts for more than the flags of an interface. But a message proves
+//! only its own path: a heartbeat does not show that pings get through, and taking it for that
+//! would make a live host dead as soon as its service stops.
 //!
 //! If a NIC drops less than one frame in 20, each dropped frame excuses one missing reply from that
 //! time, provided that the host answered its previous ping. This delays detection by at most one
 //! interval. The monitor reads the drop counters every 250 ms, which can be too late for a shorter
 //! `timeout`.
 
+mod excuses;
+mod host_path;
+mod links;
 mod lost_frames;
 
 use std::{net::SocketAddr, time::Duration};
 
-use heartprobe_net::network::FrameLoss;
-use heartprobe_time::{BootTime, Moment, nanos};
-use probe_common::{index::InterfaceIndex, row::Ingress};
+use heartprobe_net::network::{FrameLoss, LOOPBACK};
+use heartprobe_time::{BootTime, Moment};
+use probe_common::index::InterfaceIndex;
 
-use self::lost_frames::LostFrames;
-
-/// How long an interface is distrusted after it comes up. The kernel resolves its neighbours again, at one request per second, and
-/// holds back pings meanwhile.
-const SETTLE: Duration = Duration::from_secs(2);
+pub use self::{
+    excuses::{Excuse, ExcuseCounts, ExcusedPings},
+    host_path::{HostPath, PathHistory},
+    links::{Interface, SHORT},
+};
+use self::{
+    links::{Links, TrackedLink},
+    lost_frames::LostFrames,
+};
 
 /// The longest time between two turns of the monitor's loop that is not an outage. It turns at least five times a second.
 const MAX_TURN: Duration = Duration::from_secs(1);
-
-/// The longest outage that counts as short, ns. It can hide a beat of a long session only if that beat is due just then.
-pub const SHORT: u64 = nanos(Duration::from_mins(5));
-
-/// How many removed interfaces are remembered: containers add and remove them often.
-const REMOVED: usize = 64;
-
-/// An interface of this machine.
-#[expect(clippy::struct_excessive_bools, reason = "they are independent facts")]
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Interface {
-    /// Its index.
-    pub index: InterfaceIndex,
-    /// A hash of its name. A tunnel or an adapter that returns has its old name and a new index.
-    pub name: u64,
-    /// Whether targets are routed through it.
-    pub has_targets: bool,
-    /// The interface by which its frames arrive: a VLAN's parent, or itself.
-    pub parent: InterfaceIndex,
-    /// Whether it is up and has a carrier.
-    pub works: bool,
-    /// How often its carrier has changed, which shows short outages.
-    pub carrier_changes: u32,
-    /// Whether eBPF receives its pongs, so that they need no room in a socket.
-    pub has_xdp: bool,
-    /// Whether it loses many frames, because this machine does not fetch them in time.
-    pub is_lossy: bool,
-}
 
 /// A UDP port of this machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,9 +65,7 @@ impl From<SocketAddr> for Port {
 /// The receive outages of this monitor.
 #[derive(Debug, Default)]
 pub struct LocalOutages {
-    interfaces: Vec<TrackedInterface>,
-    /// Removed interfaces, and when they were removed.
-    removed: Vec<(Interface, Moment)>,
+    links: Links,
     /// When each socket last lost messages.
     overflows: Vec<(Port, Moment)>,
     lost_frames: LostFrames,
@@ -101,60 +77,15 @@ pub struct LocalOutages {
     turned: Option<BootTime>,
 }
 
-#[derive(Clone, Copy, Debug)]
-struct TrackedInterface {
-    /// `has_targets` stays set, because the routes of an interface vanish before it does.
-    interface: Interface,
-    /// When it was first seen.
-    added: Moment,
-    /// Since when it can be relied on; `None`: it does not work.
-    since: Option<Moment>,
-    /// Since when it has not worked, if so.
-    down: Moment,
-}
-
 impl LocalOutages {
     /// Sets the interfaces of this machine at `now`.
     pub fn set_interfaces(&mut self, interfaces: &[Interface], now: Moment) {
-        let is_first = self.interfaces.is_empty();
-        let old = std::mem::take(&mut self.interfaces);
-        self.interfaces.extend(interfaces.iter().map(|&interface| {
-            let before = old
-                .iter()
-                .find(|known| known.interface.index == interface.index);
-            let interface = Interface {
-                has_targets: interface.has_targets
-                    || before.is_some_and(|known| known.interface.has_targets),
-                works: interface.works && !interface.is_lossy,
-                ..interface
-            };
-            let known = old.iter().find(|known| {
-                let old = known.interface;
-                (old.index, old.works, old.carrier_changes)
-                    == (interface.index, interface.works, interface.carrier_changes)
-            });
-            let settled = if is_first { now } else { now + SETTLE };
-            let since = known.map_or(interface.works.then_some(settled), |known| known.since);
-            let broken = before.filter(|known| !known.interface.works);
-            let down = broken.map_or(now, |known| known.down);
-            if interface.works && now.since(down) > SHORT {
-                self.long = settled;
-            }
-            TrackedInterface {
-                interface,
-                added: before.map_or(now, |known| known.added),
-                since,
-                down,
-            }
-        }));
-        let exists = |old: &Interface| interfaces.iter().any(|new| new.index == old.index);
-        self.removed
-            .extend(old.iter().map(|known| (known.interface, now)));
-        self.removed.retain(|(old, _)| !exists(old));
-        while self.removed.len() > REMOVED {
-            let unused = self.removed.iter().position(|(old, _)| !old.has_targets);
-            self.removed.remove(unused.unwrap_or(0));
-        }
+        self.long = self.links.set(interfaces, now).unwrap_or(self.long);
+    }
+
+    /// Notes that messages depend on an interface, so that it is not forgotten after its removal.
+    pub fn keep(&mut self, interface: InterfaceIndex) {
+        self.links.keep(interface);
     }
 
     /// Notes that the socket at `port` lost messages until `now`, because its buffer was full.
@@ -170,19 +101,15 @@ impl LocalOutages {
         self.lost_frames.add(loss);
     }
 
-    /// Returns whether a dropped frame may have been the pong of a ping that was in flight from `sent` to `end`. Each frame explains
-    /// only one ping. `interface` and `ingress` are as in [`Self::may_have_lost`].
+    /// Returns an excuse if a dropped frame may have been the pong of a ping that was in flight
+    /// from `sent` to `end`. Each frame explains only one ping.
     pub fn claim_lost_frame(
         &mut self,
-        interface: InterfaceIndex,
-        ingress: Ingress,
+        path: &HostPath,
         (sent, end): (Moment, Moment),
-    ) -> bool {
-        let back = self.return_interface(interface, ingress);
-        let parent = self
-            .known(back)
-            .map_or(back, |known| known.interface.parent);
-        self.lost_frames.claim(parent, sent, end)
+    ) -> Option<Excuse> {
+        let nic = self.interface(path.receiver(), path)?.parent;
+        (self.lost_frames.claim(nic, sent, end)).then_some(Excuse::Frames(nic))
     }
 
     /// Records a turn of the monitor's loop, to detect pauses. `boot_time` is `now` on the clock
@@ -209,110 +136,115 @@ impl LocalOutages {
         self.long
     }
 
-    /// Returns since when the monitor has received without interruption on `interface` and `port`; `None` if it cannot receive now.
-    /// `port` is `None` if XDP receives instead of a socket.
-    pub fn receives_since(&self, interface: InterfaceIndex, port: Option<Port>) -> Option<Moment> {
-        let mut overflows = self.overflows.iter();
-        let overflow = overflows.find(|(known, _)| Some(*known) == port);
-        let lost = overflow.map_or(Moment(0), |&(_, until)| until);
-        Some(self.relied_on_since(interface)?.max(lost).max(self.paused))
+    /// Returns whether any interface has ever been down. Until then, [`HostPath::heard`] is unused.
+    pub const fn has_link_failed(&self) -> bool {
+        self.links.have_failed
     }
 
-    /// Returns whether this machine may have lost the ping that was sent at `sent` by `interface` from `port`, or its pong.
-    /// `ingress` is the interface of the target's last pong.
-    pub fn may_have_lost(
+    /// Returns why this machine may have lost a ping that was `sent` then from `port`, or its pong.
+    pub fn excuse(&self, path: &HostPath, port: Port, sent: Moment) -> Option<Excuse> {
+        let may_have_lost = |since: Option<Moment>| since.is_none_or(|since| since >= sent);
+        let mut needed = self.resolve(path.interfaces(), path);
+        if let Some(link) = needed.find(|link| may_have_lost(link.works_since(path.heard))) {
+            return Some(Excuse::Link(link.interface.name.clone()));
+        }
+        let mut receivers = self.resolve([path.receiver()], path);
+        if let Some(link) = receivers.find(|link| may_have_lost(link.lossless_since())) {
+            return Some(Excuse::Frames(link.interface.parent));
+        }
+        let has_xdp = (self.interface(path.receiver(), path)).is_some_and(|link| link.has_xdp);
+        if !has_xdp && self.overflowed(port) >= sent {
+            return Some(Excuse::Socket);
+        }
+        (self.paused >= sent).then_some(Excuse::Pause)
+    }
+
+    /// Returns since when all of these interfaces have worked for a host, or else one that does not.
+    pub fn works_since(
         &self,
-        interface: InterfaceIndex,
-        ingress: Ingress,
-        port: Port,
-        sent: Moment,
-    ) -> bool {
-        let back = self.return_interface(interface, ingress);
-        let port = (!self.has_xdp(back)).then_some(port);
-        [interface, back].into_iter().any(|interface| {
-            self.receives_since(interface, port)
-                .is_none_or(|since| since >= sent)
-        })
+        interfaces: impl IntoIterator<Item = InterfaceIndex>,
+        path: &HostPath,
+    ) -> Result<Moment, &Interface> {
+        let since = |link: &TrackedLink| link.works_since(path.heard);
+        latest(self.resolve(interfaces, path), since)
     }
 
-    /// Returns the interface on which a target's messages arrive. Pings to the target leave by `interface`, and its last pong arrived
-    /// by `ingress`.
-    pub fn return_interface(&self, interface: InterfaceIndex, ingress: Ingress) -> InterfaceIndex {
-        let is_ingress = |index| Ingress::of(index) == ingress;
-        let is_same = |known: &TrackedInterface| {
-            is_ingress(known.interface.index) || is_ingress(known.interface.parent)
-        };
-        if !ingress.is_known() || self.known(interface).is_none_or(is_same) {
-            return interface;
-        }
-        // An `Ingress` stores only some bits of the index, so several interfaces can match.
-        let removed = self.removed.iter().filter(|(old, _)| is_ingress(old.index));
-        let removed = removed.max_by_key(|(old, at)| (old.has_targets, *at));
-        let is_newcomer = |known: &TrackedInterface| {
-            removed.is_some_and(|&(old, at)| old.has_targets && known.added >= at)
-        };
-        let other = self
-            .interfaces
-            .iter()
-            .filter(|known| is_ingress(known.interface.index) && !is_newcomer(known))
-            .min_by_key(|known| known.since.unwrap_or(Moment(u64::MAX)));
-        match (other, removed) {
-            (Some(other), _) => other.interface.index,
-            // If the target is now routed through a newer interface, that is the replacement.
-            (None, Some(&(old, at))) if self.known(interface).is_some_and(|out| out.added < at) => {
-                old.index
-            }
-            (None, _) => interface,
-        }
-    }
-
-    /// Returns whether an interface was removed before `moment`.
-    pub fn was_removed_before(&self, interface: InterfaceIndex, moment: Moment) -> bool {
-        self.removed
-            .iter()
-            .any(|&(old, at)| old.index == interface && at < moment)
-    }
-
-    /// Returns the one of `interfaces` that is down, or else came up last. Removed interfaces are ignored.
-    pub fn last_to_work(
+    /// Returns since when all of these interfaces have lost few frames, or else one that loses many.
+    pub fn lossless_since(
         &self,
-        interfaces: impl Iterator<Item = InterfaceIndex>,
-    ) -> Option<InterfaceIndex> {
-        let known = interfaces.filter_map(|index| self.known(index));
-        let last = known.max_by_key(|known| known.since.unwrap_or(Moment(u64::MAX)));
-        last.map(|known| known.interface.index)
+        interfaces: impl IntoIterator<Item = InterfaceIndex>,
+        path: &HostPath,
+    ) -> Result<Moment, &Interface> {
+        latest(self.resolve(interfaces, path), TrackedLink::lossless_since)
     }
 
-    /// Returns whether XDP receives the pongs that arrive by an interface.
-    pub fn has_xdp(&self, interface: InterfaceIndex) -> bool {
-        self.known(interface)
-            .is_some_and(|known| known.interface.has_xdp)
-    }
-
-    fn known(&self, interface: InterfaceIndex) -> Option<&TrackedInterface> {
-        let mut known = self.interfaces.iter();
-        known.find(|known| known.interface.index == interface)
-    }
-
-    /// Works like [`Self::receives_since`], but ignores pauses and overflows.
-    pub fn relied_on_since(&self, interface: InterfaceIndex) -> Option<Moment> {
-        if let Some(known) = self.known(interface) {
-            return known.since;
+    /// Returns since when some interface has worked, for a host that could be behind any. Loopback
+    /// counts only on a machine without other interfaces.
+    pub fn any_works_since(&self) -> Option<Moment> {
+        let is_remote = |link: &&TrackedLink| link.interface.index != LOOPBACK;
+        let mut links = self.links.iter().filter(is_remote).peekable();
+        if links.peek().is_none() {
+            return Some(Moment(0));
         }
-        let working = self.interfaces.iter().filter_map(|known| known.since);
-        let removed = self.removed.iter().find(|(old, _)| old.index == interface);
-        match removed {
-            Some((old, _)) => {
-                self.interfaces
-                    .iter()
-                    .find(|new| new.interface.name == old.name)?
-                    .since
-            }
-            None if self.interfaces.is_empty() => Some(Moment(0)),
-            // The interface is unknown and could be any, so use the one that has worked longest.
-            None => working.min(),
-        }
+        links.filter_map(|link| link.works_since(Moment(0))).min()
     }
+
+    /// Returns whether netlink has reported the interfaces, and so the routes.
+    pub fn knows_routes(&self) -> bool {
+        self.links
+            .iter()
+            .any(|link| link.interface.index.is_known())
+    }
+
+    /// Returns when the last pause ended, or the last overflow at `port`.
+    pub fn uninterrupted_since(&self, port: Option<Port>) -> Moment {
+        port.map_or(self.paused, |port| self.overflowed(port).max(self.paused))
+    }
+
+    /// Returns the interface that an index stands for now: itself, or its successor.
+    pub fn interface(&self, index: InterfaceIndex, path: &HostPath) -> Option<&Interface> {
+        let link = self.links.resolve(index, path.outgoing, Moment(0)).last()?;
+        Some(&link.interface)
+    }
+
+    /// Returns whether an index stands for the same interface as `lower`, or for a VLAN on it.
+    pub fn is_on(&self, index: InterfaceIndex, lower: InterfaceIndex) -> bool {
+        let [upper, lower] = [index, lower].map(|of| self.interface(of, &HostPath::default()));
+        let both = upper.zip(lower);
+        both.is_some_and(|(upper, lower)| [upper.index, upper.parent].contains(&lower.index))
+    }
+
+    /// Returns whether an interface with this index exists now.
+    pub fn exists(&self, index: InterfaceIndex) -> bool {
+        let mut links = self.links.iter();
+        links.any(|link| link.exists && link.interface.index == index)
+    }
+
+    fn overflowed(&self, port: Port) -> Moment {
+        let overflow = self.overflows.iter().find(|(known, _)| *known == port);
+        overflow.map_or(Moment(0), |&(_, until)| until)
+    }
+
+    fn resolve(
+        &self,
+        interfaces: impl IntoIterator<Item = InterfaceIndex>,
+        &HostPath {
+            outgoing, heard, ..
+        }: &HostPath,
+    ) -> impl Iterator<Item = &TrackedLink> {
+        let known = interfaces.into_iter().filter(|index| index.is_known());
+        known.flat_map(move |index| self.links.resolve(index, outgoing, heard))
+    }
+}
+
+/// Returns the latest of the links' times, or else the first link without one.
+fn latest<'a>(
+    mut links: impl Iterator<Item = &'a TrackedLink>,
+    since: impl Fn(&TrackedLink) -> Option<Moment>,
+) -> Result<Moment, &'a Interface> {
+    links.try_fold(Moment(0), |latest, link| {
+        Ok(latest.max(since(link).ok_or(&link.interface)?))
+    })
 }
 
 #[cfg(test)]

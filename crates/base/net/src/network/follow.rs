@@ -32,7 +32,7 @@ use tokio::{
 
 use super::{
     Diversions, Link, Neighbour, NeighbourUpdate, Netlink, Network, RouteFilter, Routes,
-    dump::notifications, ipsec,
+    dump::notifications, gro::has_gro, ipsec,
 };
 
 /// Changes come in bursts, because an interface that goes down removes its routes. They are read together.
@@ -324,9 +324,15 @@ async fn read(handle: &Handle) -> anyhow::Result<Network> {
         .iter()
         .filter(|link| link.header.flags.contains(LinkFlags::Noarp))
         .map(|link| InterfaceIndex(link.header.index));
+    let without_arp = without_arp.collect();
+    let links: Vec<_> = links.into_iter().map(Link::read).collect();
+    let with_gro = links
+        .iter()
+        .filter(|link| link.is_veth && has_gro(&link.name));
     Ok(Network {
-        without_arp: without_arp.collect(),
-        links: links.into_iter().map(Link::read).collect(),
+        without_arp,
+        veths_with_gro: with_gro.map(|link| link.index).collect(),
+        links,
         routes: Routes::read(&routes),
         diversions: Diversions::read(&read_rules(handle).await, &routes, ipsec.ok()),
     })

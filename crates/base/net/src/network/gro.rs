@@ -2,7 +2,8 @@
 
 use std::{ffi::c_char, io, mem, net::UdpSocket, os::fd::AsRawFd as _};
 
-/// `ETHTOOL_SGRO` of linux/ethtool.h.
+/// `ETHTOOL_GGRO` and `ETHTOOL_SGRO` of linux/ethtool.h.
+const GET_GRO: u32 = 0x2b;
 const SET_GRO: u32 = 0x2c;
 
 /// `struct ethtool_value` of linux/ethtool.h.
@@ -18,12 +19,19 @@ struct EthtoolValue {
 /// # Errors
 /// If there is no such interface, or without the capability `CAP_NET_ADMIN`.
 pub fn enable_gro(interface: &str) -> io::Result<()> {
+    ethtool(interface, SET_GRO, 1).map(drop)
+}
+
+/// Returns whether an interface has GRO, or may have it. Blocks while another process holds the
+/// lock of the network configuration.
+pub(super) fn has_gro(interface: &str) -> bool {
+    !matches!(ethtool(interface, GET_GRO, 0), Ok(0))
+}
+
+fn ethtool(interface: &str, command: u32, data: u32) -> io::Result<u32> {
     // The ioctl works on any socket.
     let socket = UdpSocket::bind("0.0.0.0:0")?;
-    let mut value = EthtoolValue {
-        command: SET_GRO,
-        data: 1,
-    };
+    let mut value = EthtoolValue { command, data };
     // SAFETY: zeros are a valid `ifreq`: an empty name and a null pointer.
     let mut request: libc::ifreq = unsafe { mem::zeroed() };
     // The last byte stays zero, which ends the name.
@@ -37,5 +45,5 @@ pub fn enable_gro(interface: &str) -> io::Result<()> {
     if result < 0 {
         return Err(io::Error::last_os_error());
     }
-    Ok(())
+    Ok(value.data)
 }

@@ -9,7 +9,7 @@ use rtnetlink::packet_route::link::{
 };
 
 /// The index of the loopback interface, which is the same in every network namespace.
-pub(super) const LOOPBACK: InterfaceIndex = InterfaceIndex(1);
+pub const LOOPBACK: InterfaceIndex = InterfaceIndex(1);
 
 /// An interface of this machine.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,4 +1,9 @@
 //! Frames that NICs drop because this machine does not read them in time.
+//!
+//! A counter is used only as far as it can have counted replies. A veth has only `rx_dropped`,
+//! which also counts frames of unknown protocols. So the frames that eBPF has seen to be neither IP
+//! nor ARP are subtracted. Without a ring, a veth can lose a reply only in a CPU's backlog, whose
+//! drops the kernel counts separately too.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -40,13 +45,26 @@ const LOSS_COUNTERS: [&str; 3] = ["rx_missed_errors", "rx_over_errors", "rx_fifo
 /// arrived.
 const VETH_RING: u64 = 256;
 
+/// What tells the lost replies of a veth from its other drops.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct VethFacts {
+    /// Whether XDP or GRO gives it a receive ring.
+    pub has_ring: bool,
+    /// How many frames eBPF has seen on any interface that are neither IP nor ARP.
+    pub strays: u64,
+}
+
 /// The counters of an interface.
 #[derive(Clone, Copy, Debug, Default)]
 struct FrameCounts {
     received: u64,
-    lost: u64,
+    /// In the order of [`LOSS_COUNTERS`].
+    lost: [u64; 3],
     /// `rx_dropped` of a veth.
     dropped: u64,
+    /// The frames that the backlogs of all CPUs have dropped.
+    backlog: u64,
+    veth: VethFacts,
 }
 
 /// The losses of the interfaces in use.
@@ -56,14 +74,20 @@ pub struct FrameLosses {
     judged: HashMap<InterfaceIndex, (Moment, FrameCounts)>,
     polled: HashMap<InterfaceIndex, (Moment, FrameCounts)>,
     lossy: HashSet<InterfaceIndex>,
+    /// The counter that has last shown a loss.
+    counters: HashMap<InterfaceIndex, &'static str>,
 }
 
 impl FrameLosses {
     /// Returns the frames that an interface has lost since the last call, if there are any.
-    pub fn poll(&mut self, link: &Link) -> Option<FrameLoss> {
-        let (at, counts) = (clock::monotonic(), read(link));
+    pub fn poll(&mut self, link: &Link, veth: VethFacts) -> Option<FrameLoss> {
+        let (at, counts) = (clock::monotonic(), read(link, veth));
         let (since, before) = self.polled.insert(link.index, (at, counts))?;
         let frames = counts.lost_since(before);
+        if frames > 0 {
+            self.counters
+                .insert(link.index, counts.counter_since(before));
+        }
         (frames > 0).then(|| FrameLoss {
             interface: link.index,
             frames,
@@ -72,14 +96,19 @@ impl FrameLosses {
         })
     }
 
+    /// Returns the name of the counter that has last shown a loss of an interface.
+    pub fn counter(&self, interface: InterfaceIndex) -> Option<&'static str> {
+        self.counters.get(&interface).copied()
+    }
+
     /// Returns whether an interface has lost many of its frames since the last call, and logs when that begins and ends.
-    pub fn is_lossy(&mut self, link: &Link) -> bool {
+    pub fn is_lossy(&mut self, link: &Link, veth: VethFacts) -> bool {
         let at = clock::monotonic();
         let judged = self.judged.get(&link.index);
         if judged.is_some_and(|&(since, _)| at.since(since) < nanos(MIN_WINDOW)) {
             return self.lossy.contains(&link.index);
         }
-        let (interface, now) = (&link.name, read(link));
+        let (interface, now) = (&link.name, read(link, veth));
         let before = self.judged.insert(link.index, (at, now));
         let is_lossy = before.is_some_and(|(_, before)| now.is_lossy_since(before));
         if is_lossy && self.lossy.insert(link.index) {
@@ -97,15 +126,29 @@ impl FrameLosses {
 }
 
 impl FrameCounts {
-    const fn lost_since(self, before: Self) -> u64 {
-        let lost = self.lost.saturating_sub(before.lost);
-        if self.received.saturating_sub(before.received) < VETH_RING {
-            return lost;
-        }
-        lost.saturating_add(self.dropped.saturating_sub(before.dropped))
+    fn lost_since(self, before: Self) -> u64 {
+        let counters = self.lost.into_iter().zip(before.lost);
+        let lost = counters.map(|(now, before)| now.saturating_sub(before));
+        lost.fold(self.veth_lost_since(before), u64::saturating_add)
     }
 
-    const fn is_lossy_since(self, before: Self) -> bool {
+    fn veth_lost_since(self, before: Self) -> u64 {
+        let growth = |of: fn(Self) -> u64| of(self).saturating_sub(of(before));
+        let dropped = growth(|of| of.dropped).saturating_sub(growth(|of| of.veth.strays));
+        if self.veth.has_ring && growth(|of| of.received) >= VETH_RING {
+            dropped
+        } else {
+            dropped.min(growth(|of| of.backlog))
+        }
+    }
+
+    /// Returns the name of a counter that has grown.
+    fn counter_since(self, before: Self) -> &'static str {
+        let grown = (0..LOSS_COUNTERS.len()).find(|&of| self.lost[of] > before.lost[of]);
+        grown.map_or("rx_dropped", |of| LOSS_COUNTERS[of])
+    }
+
+    fn is_lossy_since(self, before: Self) -> bool {
         let lost = self.lost_since(before);
         let received = self.received.saturating_sub(before.received);
         lost > 0 && lost.saturating_mul(ONE_OF) >= lost.saturating_add(received)
@@ -114,12 +157,12 @@ impl FrameCounts {
 
 /// Returns how many frames an interface has received since it exists.
 pub fn received_frames(link: &Link) -> u64 {
-    read(link).received
+    read(link, VethFacts::default()).received
 }
 
 /// Reads the counters from sysfs and procfs, which, unlike netlink, never wait for the lock of the network configuration. Missing
 /// counters are zero.
-fn read(link: &Link) -> FrameCounts {
+fn read(link: &Link, facts: VethFacts) -> FrameCounts {
     if simulation::os().is_some() {
         return FrameCounts::default();
     }
@@ -127,21 +170,28 @@ fn read(link: &Link) -> FrameCounts {
         let text = fs::read_to_string(format!("/sys/class/net/{}/statistics/{name}", link.name));
         text.map_or(0, |text| text.trim().parse().unwrap_or(0))
     };
-    let lost = LOSS_COUNTERS
-        .map(count)
-        .into_iter()
-        .fold(0, u64::saturating_add);
     // Use procfs for a veth: sysfs may show another network namespace than the one that the veth is in.
     let devices = link
         .is_veth
         .then(|| fs::read_to_string("/proc/self/net/dev"));
     let veth = devices.and_then(|devices| received_and_dropped(&devices.ok()?, &link.name));
     let (received, dropped) = veth.unwrap_or_else(|| (count("rx_packets"), 0));
+    let softnet = link
+        .is_veth
+        .then(|| fs::read_to_string("/proc/self/net/softnet_stat"));
     FrameCounts {
         received,
-        lost,
+        lost: LOSS_COUNTERS.map(count),
         dropped,
+        backlog: softnet.map_or(0, |text| backlog_drops(&text.unwrap_or_default())),
+        veth: facts,
     }
+}
+
+/// Sums the second column of `/proc/net/softnet_stat`, which has a line for each CPU.
+fn backlog_drops(softnet: &str) -> u64 {
+    let drops = |line: &str| u64::from_str_radix(line.split_whitespace().nth(1)?, 16).ok();
+    softnet.lines().filter_map(drops).sum()
 }
 
 /// Finds the counters of an interface in the text of `/proc/net/dev`.
@@ -158,8 +208,13 @@ mod tests {
 
     const BEFORE: FrameCounts = FrameCounts {
         received: 1_000,
-        lost: 500,
+        lost: [500, 0, 0],
         dropped: 7,
+        backlog: 3,
+        veth: VethFacts {
+            has_ring: true,
+            strays: 2,
+        },
     };
 
     #[test]
@@ -167,7 +222,7 @@ mod tests {
         let is_lossy = |received, lost| {
             let now = FrameCounts {
                 received,
-                lost,
+                lost: [lost, 0, 0],
                 ..BEFORE
             };
             now.is_lossy_since(BEFORE)
@@ -189,6 +244,33 @@ mod tests {
             now.lost_since(BEFORE)
         };
         assert_eq!((lost(1_255), lost(1_256)), (0, 3));
+    }
+
+    #[test]
+    fn veth_loses_no_stray_frames_and_without_a_ring_only_those_of_the_backlog() {
+        let lost = |has_ring, strays: u64, backlog: u64| {
+            let strays = BEFORE.veth.strays + strays;
+            let now = FrameCounts {
+                received: 5_000,
+                dropped: BEFORE.dropped + 20,
+                backlog: BEFORE.backlog + backlog,
+                veth: VethFacts { has_ring, strays },
+                ..BEFORE
+            };
+            now.lost_since(BEFORE)
+        };
+        assert_eq!(
+            [0, 15, 20, 30].map(|strays| lost(true, strays, 0)),
+            [20, 5, 0, 0]
+        );
+        assert_eq!(
+            [0, 4, 99].map(|backlog| lost(false, 0, backlog)),
+            [0, 4, 20]
+        );
+        assert_eq!(
+            backlog_drops("0000ffff 0000000a 01\n00000001 00000001 02\n"),
+            11
+        );
     }
 
     #[test]

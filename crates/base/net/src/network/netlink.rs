@@ -16,6 +16,7 @@ use rtnetlink::{
 use tokio::time::timeout;
 
 use super::{Neighbour, Network, RouteFilter, RoutePath, routes};
+use crate::udp::Via;
 
 /// Maximum number of concurrent queries.
 const AT_ONCE: usize = 32;
@@ -90,13 +91,24 @@ impl Netlink {
         sources
     }
 
+    /// Asks by which interface the kernel sends each of these packets. A packet that it cannot
+    /// route is left out.
+    pub async fn interfaces<K: Ord>(
+        &self,
+        packets: impl IntoIterator<Item = (K, IpAddr, Via)>,
+    ) -> BTreeMap<K, InterfaceIndex> {
+        let ask = async |(key, target, via)| Some((key, self.ask(target, via).await?.interface));
+        let answers = stream::iter(packets).map(ask).buffer_unordered(AT_ONCE);
+        answers.filter_map(std::future::ready).collect().await
+    }
+
     async fn source(
         &self,
         network: &Network,
         path: &RoutePath,
         target: IpAddr,
     ) -> Option<Result<Option<IpAddr>, Elsewhere>> {
-        let answer = self.ask(target, None).await?;
+        let answer = self.ask(target, Via::default()).await?;
         if answer.is_by(path) {
             return Some(Ok(answer.source));
         }
@@ -105,18 +117,18 @@ impl Netlink {
             return Some(Err(Elsewhere));
         }
         // The kernel took another path of the same route for this target, which is just as good.
-        let answer = self.ask(target, Some(path.interface)).await?;
+        let via = Via {
+            interface: path.interface.0,
+            ..Via::default()
+        };
+        let answer = self.ask(target, via).await?;
         Some(Ok(answer
             .source
             .filter(|_| answer.interface == path.interface)))
     }
 
-    /// Asks how the kernel sends to a target, by any interface or by this one.
-    async fn ask(
-        &self,
-        target: IpAddr,
-        interface: Option<InterfaceIndex>,
-    ) -> Option<NetlinkAnswer> {
+    /// Asks how the kernel sends a datagram with these options to a target.
+    async fn ask(&self, target: IpAddr, via: Via) -> Option<NetlinkAnswer> {
         let mut question = RouteMessage::default();
         (
             question.header.address_family,
@@ -126,9 +138,17 @@ impl Netlink {
             IpAddr::V6(_) => (AddressFamily::Inet6, 128),
         };
         question.attributes = vec![RouteAttribute::Destination(target.into())];
-        question
-            .attributes
-            .extend(interface.map(|interface| RouteAttribute::Oif(interface.0)));
+        if via.interface != 0 {
+            question.attributes.push(RouteAttribute::Oif(via.interface));
+        }
+        if let Some(source) = via.source {
+            question.header.source_prefix_length = question.header.destination_prefix_length;
+            question
+                .attributes
+                .push(RouteAttribute::Source(source.into()));
+        }
+        // The kernel refuses a traffic class in a query for IPv6.
+        question.header.tos = via.traffic_class.filter(|_| target.is_ipv4()).unwrap_or(0);
         let answers = self.handle.load_full()?.route().get(question).execute();
         let mut answers = std::pin::pin!(answers);
         let answer = timeout(ANSWER_TIMEOUT, answers.try_next())

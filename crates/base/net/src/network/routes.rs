@@ -8,9 +8,8 @@
 //! Nexthop objects with `net.ipv4.nexthop_compat_mode` off are not followed. Sockets send the
 //! pings, and the monitor is unfit until the first reply proves a link.
 //!
-//! The main and local routing tables decide through which interface a target is reached. If policy
-//! routing sends its pings elsewhere, their pongs are timed at the sockets, and an outage of that
-//! interface is noticed only if the pongs return by it.
+//! Where policy routing or a VRF may decide instead, the monitor asks the kernel for the interface,
+//! see [`Netlink::interfaces`](super::Netlink::interfaces).
 
 use std::{net::IpAddr, ops::Range};
 

@@ -7,7 +7,7 @@ use std::{
 };
 
 use foldhash::{HashMap, HashMapExt as _, quality::FixedState};
-use heartprobe_fleet::Fleet;
+use heartprobe_fleet::{Class, Fleet};
 use ipnet::IpNet;
 use probe_common::index::{ClassIndex, TargetIndex};
 
@@ -21,8 +21,8 @@ const MIN_LABELLED: u32 = 3;
 /// Prefix lengths of networks: IPv4 and IPv6.
 const PREFIXES: [[u8; 2]; 2] = [[24, 16], [64, 48]];
 
-/// Returns the next hop to an address.
-type Gateway<'a> = &'a dyn Fn(IpAddr) -> Option<IpAddr>;
+/// Returns the next hop to an address, for probes of a class.
+type Gateway<'a> = &'a dyn Fn((IpAddr, &Class)) -> Option<IpAddr>;
 
 /// Returns the network of an address at a level of [`PREFIXES`].
 fn network(ip: IpAddr, level: usize) -> IpNet {
@@ -32,7 +32,7 @@ fn network(ip: IpAddr, level: usize) -> IpNet {
 
 impl Domains {
     /// Indexes a fleet. `gateway` returns the next hop to an address.
-    pub fn new(fleet: &Arc<Fleet>, gateway: impl Fn(IpAddr) -> Option<IpAddr>) -> Self {
+    pub fn new(fleet: &Arc<Fleet>, gateway: impl Fn((IpAddr, &Class)) -> Option<IpAddr>) -> Self {
         let mut domains = Self {
             fleet: fleet.clone(),
             cohorts: vec![Cohort::default()],
@@ -190,7 +190,7 @@ impl Domains {
         let (mut previous, mut cohort, mut host_domains) = (None, 0, Vec::new());
         for (host, target) in hosts.filter_map(|host| Some((host, fleet.target(host)?))) {
             let ip = target.address.map(|at| at.ip());
-            let subnet = ip.map(|ip| (network(ip, 0), gateway(ip)));
+            let subnet = ip.map(|ip| (network(ip, 0), gateway((ip, fleet.class_of(target)))));
             let parent = self.as_parent(host);
             // Neighbours usually belong to one cohort.
             let traits = Some((target.class, target.labels, subnet, parent));
@@ -285,7 +285,7 @@ mod tests {
 
     #[test]
     fn patched_domains_equal_new_ones() {
-        let gateway = |ip| Some(network(ip, 1).addr());
+        let gateway = |(ip, _): (IpAddr, &Class)| Some(network(ip, 1).addr());
         let (mut known, mut patches) = (Domains::default(), 0);
         for fleet in fleets().take(400) {
             let new = Domains::new(&fleet, gateway);

@@ -1,5 +1,7 @@
 //! Counts the targets on each route. It keeps nothing for a target behind a gateway, because the
 //! same network gives the same route again.
+//!
+//! Where the main table may not apply, the kernel is asked once for each [`TargetKind`].
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -7,7 +9,10 @@ use std::{
 };
 
 use heartprobe_fleet::{Fleet, Target};
-use heartprobe_net::network::Network;
+use heartprobe_net::{
+    network::{Netlink, Network, Region},
+    udp::Via,
+};
 use probe_common::index::{ClassIndex, InterfaceIndex, TargetIndex};
 
 /// How a target is reached.
@@ -15,7 +20,7 @@ use probe_common::index::{ClassIndex, InterfaceIndex, TargetIndex};
 pub enum TargetRoute {
     /// It has no address, or no route.
     None,
-    /// By the `source_interface` of its class. The main table says nothing about it.
+    /// By the `source_interface` of its class, which is unknown while it is missing.
     Bound(InterfaceIndex),
     /// By the path with this number.
     Path(u32),
@@ -36,6 +41,8 @@ impl TargetRoute {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TargetKind {
     pub route: TargetRoute,
+    /// The region of their addresses, unless the main table certainly applies.
+    region: Option<Region>,
     pub class: ClassIndex,
     pub has_address: bool,
 }
@@ -75,7 +82,10 @@ pub struct Routing {
     pub(crate) used: BTreeMap<u32, IpAddr>,
     /// An example of a target that policy routing or IPsec may affect.
     pub(crate) diverted: Option<IpAddr>,
-    /// The `source_interface` of each class, if this machine has it.
+    /// An example of each kind whose interface only the kernel knows, and the kernel's answers.
+    examples: BTreeMap<TargetKind, IpAddr>,
+    answers: BTreeMap<TargetKind, InterfaceIndex>,
+    /// The `source_interface` of each class that has one.
     bound: Vec<Option<InterfaceIndex>>,
 }
 
@@ -86,7 +96,7 @@ impl Routing {
         let bound = fleet
             .classes
             .iter()
-            .map(|class| index(class.egress.interface.as_deref()?));
+            .map(|class| Some(index(class.egress.interface.as_deref()?).unwrap_or_default()));
         let mut routing = Self {
             bound: bound.collect(),
             ..Self::default()
@@ -95,6 +105,21 @@ impl Routing {
             routing.add(fleet, target, network);
         }
         routing
+    }
+
+    /// Asks the kernel for the interfaces of the targets that the main table may not apply to,
+    /// with the source, the interface and the DSCP of their pings.
+    pub(crate) async fn ask_kernel(&mut self, fleet: &Fleet, netlink: &Netlink) {
+        let packets = self.examples.iter().map(|(&kind, &address)| {
+            let egress = &fleet.classes[kind.class.get()].egress;
+            let via = Via {
+                source: egress.source,
+                interface: self.bound[kind.class.get()].unwrap_or_default().0,
+                traffic_class: egress.traffic_class(),
+            };
+            (kind, address, via)
+        });
+        self.answers = netlink.interfaces(packets).await;
     }
 
     /// Follows a change of the fleet in the same network. Returns `None` if a kind of target
@@ -115,7 +140,7 @@ impl Routing {
         (!has_new_kind && self.counts.len() == kinds).then_some(self)
     }
 
-    pub(super) fn route(&self, target: &Target, network: &Network) -> TargetRoute {
+    fn route(&self, target: &Target, network: &Network) -> TargetRoute {
         if let Some(&Some(interface)) = self.bound.get(target.class.get()) {
             return TargetRoute::Bound(interface);
         }
@@ -129,7 +154,7 @@ impl Routing {
         }
     }
 
-    /// Returns the interfaces of the paths in use, each once, in order.
+    /// Returns the interfaces of the main table's paths in use, each once, in order.
     pub(crate) fn interfaces(&self, network: &Network) -> Vec<InterfaceIndex> {
         let interfaces = self
             .used
@@ -138,17 +163,35 @@ impl Routing {
         interfaces.collect::<BTreeSet<_>>().into_iter().collect()
     }
 
-    /// Returns the interfaces to which targets are bound.
-    pub(crate) fn bound_in_use(&self) -> impl Iterator<Item = InterfaceIndex> {
-        self.counts.keys().filter_map(|kind| match kind.route {
-            TargetRoute::Bound(interface) => Some(interface),
-            _ => None,
-        })
+    /// Returns the interface by which the pings to a kind of target leave, if they have a route.
+    pub(crate) fn interface(&self, kind: &TargetKind, network: &Network) -> Option<InterfaceIndex> {
+        let guess = || match kind.route {
+            TargetRoute::Bound(interface) => Some(interface).filter(|index| index.is_known()),
+            route => Some(network.routes.path(route.path()?).interface),
+        };
+        self.answers.get(kind).copied().or_else(guess)
     }
 
-    fn kind(&self, target: &Target, network: &Network) -> TargetKind {
+    /// Returns the further interfaces that `source_interface` or a routing rule selects.
+    pub(crate) fn other_interfaces(&self, network: &Network) -> Vec<InterfaceIndex> {
+        let kinds = self.counts.keys();
+        let all: BTreeSet<_> = kinds
+            .filter_map(|kind| self.interface(kind, network))
+            .collect();
+        let main = self.interfaces(network);
+        all.into_iter()
+            .filter(|index| !main.contains(index))
+            .collect()
+    }
+
+    pub(super) fn kind(&self, target: &Target, network: &Network) -> TargetKind {
+        let route = self.route(target, network);
+        let doubtful = target
+            .address
+            .filter(|_| !matches!(route, TargetRoute::Path(_)));
         TargetKind {
-            route: self.route(target, network),
+            route,
+            region: doubtful.and_then(|address| network.diversions.region(address.ip())),
             class: target.class,
             has_address: target.address.is_some(),
         }
@@ -159,6 +202,11 @@ impl Routing {
         *self.counts.entry(kind).or_default() += 1;
         if let Some(address) = neighbour(fleet, target, kind.route, network) {
             *self.neighbours.entry(address).or_default() += 1;
+        }
+        if let Some(address) = target.address.filter(|_| kind.region.is_some())
+            && kind.route != TargetRoute::Bound(InterfaceIndex::default())
+        {
+            self.examples.entry(kind).or_insert(address.ip());
         }
         match (kind.route, target.address) {
             (TargetRoute::Path(path), Some(address)) => {

@@ -1,56 +1,75 @@
-//! Names the link or the missing route that keeps the monitor from reaching an address.
+//! Names the link or the missing route that keeps the monitor from reaching a host. It judges by
+//! the same facts as the probers.
 
-use std::{
-    net::IpAddr,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use heartprobe_fleet::{Class, Target};
+use heartprobe_live::snapshot::Snapshot;
 use heartprobe_net::network::Network;
+use heartprobe_os::clock;
+use heartprobe_rows::{
+    Observed,
+    outages::{Interface, LocalOutages},
+};
+use probe_common::index::{InterfaceIndex, TargetIndex};
 
-const MAX_NETWORKS: usize = 4;
-
-/// The present network, followed by those from just before links went down. The kernel removes the
-/// routes of such a link, so only these tell what it led to.
 #[derive(Debug, Default)]
-pub struct Obstacles(Mutex<Vec<Arc<Network>>>);
+pub struct Obstacles(Mutex<Known>);
 
-fn works(network: &Network, name: &str) -> bool {
-    network
-        .links
-        .iter()
-        .any(|link| link.name == name && link.works)
+#[derive(Debug, Default)]
+struct Known {
+    network: Option<Arc<Network>>,
+    outages: LocalOutages,
+    /// The interface of each next hop.
+    hops: Arc<[InterfaceIndex]>,
 }
 
 impl Obstacles {
-    pub fn set_network(&self, new: Arc<Network>) {
-        let mut networks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        networks.retain(|old| {
-            old.links
-                .iter()
-                .any(|link| link.works && !works(&new, &link.name))
-        });
-        networks.insert(0, new);
-        networks.truncate(MAX_NETWORKS);
+    fn lock(&self) -> MutexGuard<'_, Known> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub fn before(&self, address: IpAddr) -> Option<String> {
-        let networks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let present = networks.first()?;
-        let link = networks.iter().find_map(|network| {
-            network.link(
-                network
-                    .routes
-                    .path(network.routes.path_to(address)?)
-                    .interface,
-            )
-        });
-        match link.filter(|link| !works(present, &link.name)) {
-            Some(link) => Some(format!("{} is down", link.name)),
-            None => present
-                .routes
-                .path_to(address)
-                .is_none()
-                .then(|| "no route".to_owned()),
+    pub fn set_network(&self, network: Arc<Network>) {
+        self.lock().network = Some(network);
+    }
+
+    pub fn set_interfaces(&self, interfaces: &[Interface]) {
+        let now = clock::monotonic();
+        self.lock().outages.set_interfaces(interfaces, now);
+    }
+
+    pub fn set_hops(&self, hops: Arc<[InterfaceIndex]>) {
+        self.lock().hops = hops;
+    }
+
+    /// Returns the failed link that hides a target of this monitor, or one of its services.
+    pub fn failed_link(
+        &self,
+        observed: &Observed,
+        own: &Snapshot<'_>,
+        target: TargetIndex,
+    ) -> Option<Arc<str>> {
+        let known = self.lock();
+        let services = own.fleet.services_of(target).map(|(service, _)| service);
+        let link = observed.failed_link(&known.outages, &known.hops, target, services)?;
+        Some(link.name.clone())
+    }
+
+    /// Returns what the routes alone say against a target.
+    pub fn of_routes(&self, target: &Target, class: &Class) -> Option<String> {
+        let network = self.lock().network.clone()?;
+        let address = target.address?.ip();
+        if let Some(name) = &class.egress.interface {
+            let mut links = network.links.iter();
+            let works = links.any(|link| link.name == **name && link.works);
+            return (!works).then(|| format!("{name} is down"));
         }
+        if let Some(path) = network.main_path(address, &class.egress) {
+            let link = network.link(path.interface).filter(|link| !link.works)?;
+            return Some(format!("{} is down", link.name));
+        }
+        let has_route =
+            network.routes.path_to(address).is_some() || network.diversions.contain(address);
+        (!has_route).then(|| "no route".to_owned())
     }
 }

@@ -48,6 +48,7 @@ pub struct LiveView<'a> {
     gray: &'a GrayFailures,
     unwatched: &'a Unwatched,
     outages: Arc<OutageBoard>,
+    obstacles: Arc<Obstacles>,
     windows: MaintenanceWindows,
     parent_windows: ParentWindows,
     flapping: HashSet<TargetIndex>,
@@ -79,6 +80,7 @@ impl<'a> LiveView<'a> {
             has_older_peer: false,
             has_unread_file: false,
             outages: live.extensions.board(),
+            obstacles: live.extensions.board(),
             windows: live.maintenance.current(),
             parent_windows: ParentWindows::of(&overview),
             overview,
@@ -128,6 +130,12 @@ impl<'a> LiveView<'a> {
             wait = wait.max(self.parent_windows.detection);
         }
         wait
+    }
+
+    /// Returns the link of this monitor that hides a host or one of its services.
+    fn failed_link(&self, host: TargetIndex) -> Option<Arc<str>> {
+        let own = self.overview.reading(host)?.index;
+        (self.obstacles).failed_link(&self.live.observed, &self.overview.own, own)
     }
 
     fn unwatched(&self, cause: &str, verdict: Verdict) -> HostCondition {
@@ -371,9 +379,9 @@ impl FleetView for LiveView<'_> {
             self.overview.fleet.target(host)?,
             self.overview.verdict(host),
         );
-        let on_the_way = target
-            .address
-            .and_then(|at| self.live.extensions.board::<Obstacles>().before(at.ip()));
+        let link = self.failed_link(host).map(|name| format!("{name} is down"));
+        let class = self.overview.fleet.class_of(target);
+        let on_the_way = link.or_else(|| self.obstacles.of_routes(target, class));
         let on_the_way = on_the_way.as_deref().map(CauseFacts::of_text);
         Some(on_the_way.unwrap_or_else(|| match verdict.state() {
             State::Unknown

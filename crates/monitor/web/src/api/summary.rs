@@ -61,6 +61,9 @@ pub struct FleetSummary {
     /// A sentence for each service that a group declares, but that is watched in another group.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unwatched_services: Vec<String>,
+    /// The interfaces on which outages of the monitor keep excusing pings, a sentence for each.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub excused_pings: Vec<String>,
     /// The most common reasons why checks of services fail.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failed_checks: Vec<FailingHosts>,
@@ -292,6 +295,7 @@ async fn get_summary(
         up_but_drained: DrainedHosts::find(&overview, wanted.as_deref()),
         failed_lists: failed_lists.collect(),
         unwatched_services: unwatched.map(ToString::to_string).collect(),
+        excused_pings: exporter.metrics.excused_pings.load().to_vec(),
         timing: timing(exporter),
         failed_checks: FailingHosts::find(&overview, wanted.as_deref()),
         groups: groups.map(|(_, group)| group).collect(),

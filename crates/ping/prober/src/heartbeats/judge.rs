@@ -25,6 +25,7 @@ use probe_common::{
 
 use super::{
     Heartbeats, ServiceSession,
+    links::has_link,
     sweep::{Expectation, RegularBeats},
 };
 use crate::{
@@ -88,6 +89,7 @@ impl Heartbeats {
         let row = observed.sessions.row(observed.table.rows(), service);
         let (before, newest) = (observed.sessions.state(service), row.newest_beat());
         self.get_mut(service)?.extend_hiding(before, now);
+        let links = self.link_status(context, service, newest, now)?;
         let known = self.get(service)?;
         let (target, is_new) = (known.target, known.is_unchecked(newest));
         let mut limits = known.limits(newest, before);
@@ -98,10 +100,8 @@ impl Heartbeats {
         // No beat of its own wakes a dead service whose sender returns at another address.
         let recheck = known.claim().map(|_| nanos(NAMESAKE_RECHECK));
         let is_planned = known.details.restart.until(newest.seq) > now;
-        let last_beat = Moment(newest.at);
-        let interface = self.beat_interface(context, known, last_beat);
         let (mut silence, carried) =
-            silence(context, (service, known), interface, newest, limits, now);
+            silence(context, (service, known), links.ok(), newest, limits, now);
         silence.restarts = known.details.restart.is_announced_by(newest.seq);
         let answered = self
             .hosts
@@ -146,15 +146,16 @@ impl Heartbeats {
         if is_new {
             set_health(context, target, row.health(), row.boot());
         }
+        let is_hidden = is_hidden || silence.outage;
         let is_healthy = after == State::Up && carried.is_none() && !is_hidden;
-        let regular = self.regular_beats(service, row, newest, now);
+        let regular = self.regular_beats(context, service, row, newest, now);
         let next = Expectation::after(after, newest, regular.filter(|_| is_healthy));
         self.plan_check(service, next, again.or(recheck).map(|delay| now + delay));
         if after == State::Dead {
             row.close_session();
         }
         // Misses count as loss if the host still replies without its agent, as by ICMP.
-        if is_planned && after == State::Critical && answered < last_beat + limits.timeout {
+        if is_planned && after == State::Critical && answered < Moment(newest.at) + limits.timeout {
             self.note_restart(target, &context.service_name(service));
         }
         let known = self.get_mut(service)?;
@@ -184,13 +185,14 @@ impl Heartbeats {
             host: target,
             report,
             awaits_link_check: is_silent && !is_checked,
-            failed_interface: silence.outage.then_some(interface),
+            failed_interface: links.err().filter(|interface| interface.is_known()),
         })
     }
 
     /// Returns what the sweep needs to watch a service; `None` if more than its row can change it.
     fn regular_beats(
         &self,
+        context: &Context,
         service: ServiceIndex,
         row: &Row,
         newest: NewestBeat,
@@ -200,42 +202,11 @@ impl Heartbeats {
         let limits = known.policy_limits(newest.session);
         RegularBeats::new(known.target, row, newest, limits, now).filter(|_| {
             known.claim().is_none()
+                && has_link(context, service, known)
                 && known.rare.duplicate.is_none()
                 && known.details.restart.until(newest.seq) == Moment(0)
                 && known.missing(row, 0) == known.lost(row)
         })
-    }
-
-    /// Returns the interface on which a service's beats arrive. That is the interface of its host's pongs, or else that of a beat that
-    /// arrived at a socket. Before the first beat it could be any interface that other beats arrive on, so one that is down is
-    /// preferred.
-    fn beat_interface(
-        &self,
-        context: &Context,
-        known: &ServiceSession,
-        last_beat: Moment,
-    ) -> InterfaceIndex {
-        let host = context.row(known.target);
-        let (outgoing, ingress) = (context.interface(host), host.ingress());
-        let interface = match known.arrival {
-            // eBPF acknowledges a beat only on the link that leads to its host.
-            Some(arrival) if known.wants_acks && arrival.at < last_beat && outgoing.is_known() => {
-                outgoing
-            }
-            Some(arrival) if !outgoing.is_known() || !ingress.is_known() => arrival.interface,
-            None if !ingress.is_known() => {
-                let others = self.interfaces.iter().copied();
-                let last = context.outages.last_to_work(others.chain([outgoing]));
-                last.unwrap_or(outgoing)
-            }
-            _ => context.outages.return_interface(outgoing, ingress),
-        };
-        // eBPF does not record the interface of a beat, so the beats may have moved unnoticed.
-        if context.outages.was_removed_before(interface, last_beat) {
-            outgoing
-        } else {
-            interface
-        }
     }
 }
 
@@ -279,11 +250,11 @@ fn cause_by_beats(
 }
 
 /// Returns how long a service has been silent at `now`, whose last beat is `newest`, and for how much of that time
-/// the monitor could have received a beat by this interface. Also returns what the next run has to carry.
+/// the monitor could have received a beat. Also returns what the next run has to carry.
 fn silence(
     context: &Context,
     (service, known): (ServiceIndex, &ServiceSession),
-    interface: InterfaceIndex,
+    links_work_since: Option<Moment>,
     newest: NewestBeat,
     limits: SilenceLimits,
     now: Moment,
@@ -305,7 +276,8 @@ fn silence(
         is_ipv6,
         number: beats.get(),
     });
-    let receives_since = context.outages.receives_since(interface, port);
+    let uninterrupted = context.outages.uninterrupted_since(port);
+    let receives_since = links_work_since.map(|since| since.max(uninterrupted));
     let last = last_beat.max(known.begun);
     let stopped = context
         .observed
@@ -326,7 +298,7 @@ fn silence(
     };
     let mut counts_from = counts_after(receives_since);
     // Unlike other outages, pauses and overflows do not start the timeout again.
-    let link_works_from = counts_after(context.outages.relied_on_since(interface));
+    let link_works_from = counts_after(links_work_since);
     if link_works_from < counts_from {
         let rhythm = known.rhythm(newest);
         let counted = (context.interruptions).silence(rhythm, port, link_works_from, now);

@@ -52,6 +52,10 @@ pub(crate) struct ServiceSession {
     pub(crate) checked: Moment,
     /// How the last beat arrived that came to a socket.
     pub(super) arrival: Option<LastArrival>,
+    /// Whether the pongs of its host use the link of its beats, so that both should move together.
+    pub(super) shares_link: bool,
+    /// Whether the link of its last beat has failed, and its host has been heard since.
+    pub(super) is_vouched_for: bool,
     pub(super) name: [u64; 2],
     pub(super) address: Option<IpAddr>,
     /// When to check it next; 0: never.
@@ -119,6 +123,8 @@ impl ServiceSession {
             is_hidden: false,
             checked: Moment(0),
             arrival: None,
+            shares_link: false,
+            is_vouched_for: false,
             name: service.identity,
             address: None,
             next_check: Moment(0),

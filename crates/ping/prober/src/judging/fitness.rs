@@ -4,13 +4,10 @@ use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 
 use heartprobe_metrics::Unfit;
 use heartprobe_os::log_limit::LogLimit;
-use heartprobe_rows::outages::Port;
+use heartprobe_rows::outages::{Excuse, ExcuseCounts, HostPath, Interface, LocalOutages, Port};
 use heartprobe_time::Moment;
 use heartprobe_verdicts::verdict::State;
-use probe_common::{
-    index::{InterfaceIndex, TargetIndex},
-    row::Row,
-};
+use probe_common::index::{InterfaceIndex, TargetIndex};
 
 use crate::context::Context;
 
@@ -37,6 +34,8 @@ pub(crate) struct Fitness {
     /// When a link of the targets' routes last worked, and when the newest answered ping left.
     linked: Moment,
     answered: Moment,
+    /// The excused pings that the daemon has not been given yet.
+    excused: ExcuseCounts,
     log_limit: LogLimit<Lost>,
 }
 
@@ -59,18 +58,20 @@ impl Fitness {
     }
 
     /// Notes that pongs or beats cannot arrive because this interface is down.
-    pub(crate) fn need(&mut self, interface: InterfaceIndex) {
+    pub(crate) fn need(&mut self, outages: &mut LocalOutages, interface: InterfaceIndex) {
         if !self.needed.contains(&interface) {
+            outages.keep(interface);
             self.needed.push(interface);
         }
     }
 
     /// Notes that a socket has lost messages until `now`, because its buffer was full.
     pub(crate) fn overflow(&mut self, context: &Context, port: Port, now: Moment) {
-        let mut links = context.links.iter();
+        let interface = |index| context.outages.interface(index, &HostPath::default());
+        let mut links = context.links.iter().map(|link| interface(link.index));
         let lost = if context.ports.is_for_beats(port.number) {
             Lost::Beats
-        } else if links.any(|link| !context.outages.has_xdp(link.index)) {
+        } else if links.any(|link| link.is_none_or(|link| !link.has_xdp)) {
             Lost::Pongs
         } else {
             Lost::Junk
@@ -98,13 +99,16 @@ impl Fitness {
         }
     }
 
-    /// Records that a target's pongs depend on their return interface, if that differs from the interface of its pings.
-    pub(crate) fn need_return_link(&mut self, context: &Context, row: &Row) {
-        let interface = context.interface(row);
-        let back = context.outages.return_interface(interface, row.ingress());
-        if back != interface {
-            self.need(back);
+    /// Notes the failed link on a host's path, if there is one.
+    pub(crate) fn need_links(&mut self, outages: &mut LocalOutages, path: &HostPath) {
+        if let Err(&Interface { index, .. }) = outages.works_since(path.interfaces(), path) {
+            self.need(outages, index);
         }
+    }
+
+    /// Counts a scheduled ping that left by this interface, and was excused.
+    pub(crate) fn count_excuse(&mut self, interface: InterfaceIndex, excuse: Excuse) {
+        *self.excused.entry((interface, excuse)).or_default() += 1;
     }
 
     /// Continues the search for any hidden target, because the sample can miss a few of many.
@@ -133,8 +137,12 @@ impl Fitness {
         // routing. Its failure shows in pings that cannot be sent.
         let has_link = has_known_link || self.answered > self.linked;
         let all_work = has_known_link && context.links.iter().all(|link| link.works);
-        let needed = &mut self.needed;
-        needed.retain(|&interface| context.outages.receives_since(interface, None).is_none());
+        let (needed, outages) = (&mut self.needed, &context.outages);
+        needed.retain(|&index| {
+            let interface = outages.interface(index, &HostPath::default());
+            interface.is_some_and(|interface| !interface.works || interface.is_lossy)
+        });
+        (context.observed.excused).add(std::mem::take(&mut self.excused));
         // A side link hides only the hosts behind it, and the old uplink after a failover hides none.
         if all_work && needed.is_empty() {
             self.is_mostly_blind = false;

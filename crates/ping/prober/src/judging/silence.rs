@@ -51,13 +51,13 @@ impl Prober {
             return;
         };
         if let Some(interface) = judged.failed_interface {
-            self.fitness.need(interface);
+            self.fitness.need(&mut self.context.outages, interface);
         }
         if judged.awaits_link_check {
             self.follow_ups.deaths.defer(Silent::Service(service), now);
         }
         self.reports.extend(judged.report);
-        let ping_state = context.observed.target_states.get(judged.host);
+        let ping_state = self.context.observed.target_states.get(judged.host);
         self.conclude(judged.host, ping_state, now);
     }
 
@@ -138,7 +138,8 @@ impl Prober {
         }
         let last_ping = PingInFlight::new(target, row.sent(), found.saturating_sub(timeout));
         if self.context.may_have_lost(row, last_ping) {
-            self.fitness.need_return_link(&self.context, row);
+            let path = self.context.host_path(target);
+            self.fitness.need_links(&mut self.context.outages, &path);
             ping_state = PingState::in_state(State::Unknown);
         } else if self.follow_ups.witnesses.prove_life(target, dead_after) {
             ping_state.state = State::Critical;

@@ -1,6 +1,6 @@
 use proptest::prelude::*;
 
-use super::*;
+use super::{links::SETTLE, *};
 
 const SECOND: u64 = 1_000_000_000;
 
@@ -23,7 +23,7 @@ fn interface(index: u32, works: bool) -> Interface {
     Interface {
         index: InterfaceIndex(index),
         parent: InterfaceIndex(index),
-        name: index.into(),
+        name: index.to_string().into(),
         has_targets: false,
         works,
         carrier_changes: 0,
@@ -39,11 +39,32 @@ fn outages(interfaces: &[Interface]) -> LocalOutages {
     outages
 }
 
+/// Returns the path of a host that has not been heard lately. 0 is an unknown interface.
+fn path(outgoing: u32, incoming: u32) -> HostPath {
+    HostPath {
+        outgoing: InterfaceIndex(outgoing),
+        incoming: InterfaceIndex(incoming),
+        ..HostPath::default()
+    }
+}
+
+impl LocalOutages {
+    fn may_have_lost(&self, path: HostPath, port: Port, sent: Moment) -> bool {
+        self.excuse(&path, port, sent).is_some()
+    }
+
+    fn receives_since(&self, interface: InterfaceIndex, port: Option<Port>) -> Option<Moment> {
+        let works = self.works_since([interface], &path(0, 0)).ok()?;
+        let lossless = self.lossless_since([interface], &path(0, 0)).ok()?;
+        Some(works.max(lossless).max(self.uninterrupted_since(port)))
+    }
+}
+
 #[test]
 fn link_outage_excuses_what_arrives_by_it() {
     let mut outages = outages(&[interface(3, true), interface(4, true)]);
     let lost = |outages: &LocalOutages, index, second| {
-        outages.may_have_lost(InterfaceIndex(index), Ingress::default(), PORT, at(second))
+        outages.may_have_lost(path(index, 0), PORT, at(second))
     };
     assert!(!lost(&outages, 3, 2));
     outages.set_interfaces(&[interface(3, false), interface(4, true)], at(5));
@@ -94,7 +115,7 @@ fn lossy_interface_excuses_everything_received_by_it() {
 #[test]
 fn removed_interface_excuses_everything_until_it_is_back() {
     let again = |works| Interface {
-        name: 3,
+        name: "3".into(),
         ..interface(5, works)
     };
     let mut outages = outages(&[interface(1, true), interface(3, true)]);
@@ -126,21 +147,16 @@ fn unrelated_interfaces_do_not_replace_a_tunnel() {
         has_targets: true,
         ..interface(3, true)
     };
-    let mut outages = outages(&[uplink, tunnel]);
+    let mut outages = outages(&[uplink.clone(), tunnel.clone()]);
     let lost = |outages: &LocalOutages, route, second| {
-        outages.may_have_lost(
-            InterfaceIndex(route),
-            Ingress::of(tunnel.index),
-            PORT,
-            at(second),
-        )
+        outages.may_have_lost(path(route, 3), PORT, at(second))
     };
-    outages.set_interfaces(&[uplink, interface(3, false)], at(4));
-    outages.set_interfaces(&[uplink], at(5));
-    // More containers than are remembered, and some share the low bits of the tunnel's index.
+    outages.set_interfaces(&[uplink.clone(), interface(3, false)], at(4));
+    outages.set_interfaces(std::slice::from_ref(&uplink), at(5));
+    // More containers than are remembered.
     for container in 4..200 {
         let second = u64::from(container) * 10;
-        outages.set_interfaces(&[uplink, interface(container, true)], at(second));
+        outages.set_interfaces(&[uplink.clone(), interface(container, true)], at(second));
         assert!(lost(&outages, 2, second + 5), "{container}");
     }
     assert!(
@@ -157,14 +173,97 @@ fn unrelated_interfaces_do_not_replace_a_tunnel() {
 
 #[test]
 fn any_working_interface_counts_if_the_right_one_is_unknown() {
+    assert_eq!(LocalOutages::default().any_works_since(), Some(at(0)));
+    let loopback = interface(LOOPBACK.0, true);
     assert_eq!(
-        LocalOutages::default().receives_since(InterfaceIndex(0), None),
+        outages(std::slice::from_ref(&loopback)).any_works_since(),
         Some(at(0))
     );
-    let mut outages = outages(&[interface(3, true), interface(4, false)]);
-    assert_eq!(outages.receives_since(InterfaceIndex(0), None), Some(at(1)));
-    outages.set_interfaces(&[interface(3, false), interface(4, false)], at(5));
-    assert_eq!(outages.receives_since(InterfaceIndex(0), None), None);
+    let mut outages = outages(&[loopback.clone(), interface(3, true), interface(4, false)]);
+    assert_eq!(outages.any_works_since(), Some(at(1)));
+    outages.set_interfaces(&[loopback, interface(4, false)], at(5));
+    assert_eq!(
+        outages.any_works_since(),
+        None,
+        "loopback vouches for nobody"
+    );
+}
+
+#[test]
+fn link_that_is_down_excuses_nothing_for_a_host_that_was_heard_since() {
+    let mut outages = outages(&[interface(3, true)]);
+    outages.set_interfaces(&[interface(3, false)], at(5));
+    let lost = |outages: &LocalOutages, heard| {
+        let heard = at(heard);
+        outages.may_have_lost(
+            HostPath {
+                heard,
+                ..path(3, 3)
+            },
+            PORT,
+            at(20),
+        )
+    };
+    assert!(lost(&outages, 4) && !lost(&outages, 6));
+    let is_lossy = true;
+    outages.set_interfaces(
+        &[Interface {
+            is_lossy,
+            ..interface(3, false)
+        }],
+        at(7),
+    );
+    assert!(lost(&outages, 8), "a full ring loses only some replies");
+    outages.set_interfaces(&[], at(9));
+    assert!(lost(&outages, 8) && !lost(&outages, 10), "a new outage");
+}
+
+#[test]
+fn lost_frames_of_another_interface_excuse_no_pong() {
+    let is_lossy = true;
+    let outages = outages(&[
+        Interface {
+            is_lossy,
+            ..interface(3, true)
+        },
+        interface(4, true),
+    ]);
+    let excuse = |incoming| outages.excuse(&path(3, incoming), PORT, at(2));
+    let frames = Some(Excuse::Frames(InterfaceIndex(3)));
+    assert_eq!([0, 3, 4].map(excuse), [frames.clone(), frames, None]);
+}
+
+#[test]
+fn index_that_another_interface_has_taken_still_stands_for_the_removed_one() {
+    let mut outages = outages(&[interface(2, true), interface(3, true)]);
+    outages.set_interfaces(&[interface(2, true)], at(5));
+    let name = "container".into();
+    outages.set_interfaces(
+        &[
+            interface(2, true),
+            Interface {
+                name,
+                ..interface(3, true)
+            },
+        ],
+        at(6),
+    );
+    assert_eq!(
+        outages.excuse(&path(2, 3), PORT, at(20)),
+        Some(Excuse::Link("3".into()))
+    );
+    let heard = at(10);
+    assert_eq!(
+        outages.excuse(
+            &HostPath {
+                heard,
+                ..path(2, 3)
+            },
+            PORT,
+            at(20)
+        ),
+        None
+    );
 }
 
 #[test]
@@ -175,13 +274,13 @@ fn full_buffer_excuses_only_its_port() {
     };
     let mut outages = outages(&[interface(3, true), by_xdp]);
     outages.overflow(PORT, at(5));
-    assert!(outages.may_have_lost(InterfaceIndex(3), Ingress::default(), PORT, at(4)));
+    assert!(outages.may_have_lost(path(3, 0), PORT, at(4)));
     assert!(
-        !outages.may_have_lost(InterfaceIndex(3), Ingress::default(), PORT, at(6)),
+        !outages.may_have_lost(path(3, 0), PORT, at(6)),
         "sent after"
     );
-    assert!(!outages.may_have_lost(InterfaceIndex(3), Ingress::default(), OTHER_PORT, at(4)));
-    assert!(!outages.may_have_lost(InterfaceIndex(4), Ingress::default(), PORT, at(4)));
+    assert!(!outages.may_have_lost(path(3, 0), OTHER_PORT, at(4)));
+    assert!(!outages.may_have_lost(path(4, 0), PORT, at(4)));
 }
 
 #[test]
@@ -234,10 +333,7 @@ fn outage_of_the_return_interface_excuses_pongs() {
     let mut outages = outages(&interfaces);
     interfaces[1].works = false;
     outages.set_interfaces(&interfaces, at(5));
-    let lost = |index, ingress| {
-        let [index, ingress] = [index, ingress].map(InterfaceIndex);
-        outages.may_have_lost(index, Ingress::of(ingress), PORT, at(2))
-    };
+    let lost = |index, ingress| outages.may_have_lost(path(index, ingress), PORT, at(2));
     assert!(lost(3, 4), "by the one that is down");
     assert!(!lost(3, 3) && !lost(3, 0), "by the same, or not known");
     assert!(!lost(7, 3), "the frames of a VLAN come in by its parent");
@@ -245,20 +341,11 @@ fn outage_of_the_return_interface_excuses_pongs() {
     // 68 has the same low bits as 4, and works.
     let others = [interface(3, true), interface(4, false), interface(68, true)];
     outages.set_interfaces(&others, at(6));
-    assert!(!outages.may_have_lost(
-        InterfaceIndex(3),
-        Ingress::of(InterfaceIndex(4)),
-        PORT,
-        at(20)
-    ));
+    assert!(!outages.may_have_lost(path(3, 68), PORT, at(20)));
+    assert!(outages.may_have_lost(path(3, 4), PORT, at(20)));
     outages.set_interfaces(&[interface(3, true)], at(7));
     assert!(
-        outages.may_have_lost(
-            InterfaceIndex(3),
-            Ingress::of(InterfaceIndex(4)),
-            PORT,
-            at(20)
-        ),
+        outages.may_have_lost(path(3, 4), PORT, at(20)),
         "it was removed"
     );
 }
@@ -307,7 +394,7 @@ proptest! {
             }
         }
         for (interface, end) in interfaces.iter().zip(ends) {
-            let lost = outages.may_have_lost(interface.index, Ingress::default(), PORT, at(sent));
+            let lost = outages.may_have_lost(path(interface.index.0, 0), PORT, at(sent));
             prop_assert_eq!(lost, end.is_none_or(|end| end >= at(sent)));
         }
     }

@@ -97,7 +97,7 @@ impl Engine for WorldEngine {
                 receive_pong(table, class, target, seq, &name)
             });
             if answers {
-                row.set_ingress(links::interface(1 << host));
+                table.hosts()[target].set_interface(links::interface(1 << host));
             }
             if left && port == TCP_PORT {
                 self.observed.target_states.count_ping(target);

@@ -216,11 +216,11 @@ impl LiveView<'_> {
                 .has_namesakes(clock::monotonic())
     }
 
-    /// Returns the verdict on a service whose heartbeats the monitor loses, as in a flood of its port.
+    /// Returns the verdict on a service whose heartbeats the monitor loses to a flood or a dead link.
     pub(super) fn hidden_service(&self, host: TargetIndex) -> Option<Verdict> {
         let mut verdicts = self.services(host).map(|(verdict, _)| verdict);
         verdicts
             .find(|verdict| verdict.state() == State::Unknown)
-            .filter(|_| self.unwatched.is_unfit())
+            .filter(|_| self.unwatched.is_unfit() || self.failed_link(host).is_some())
     }
 }

@@ -20,7 +20,7 @@ use heartprobe_rows::{
 };
 use heartprobe_time::Moment;
 use probe_common::{
-    beat::Beat,
+    beat::{Beat, BeatFate},
     index::{InterfaceIndex, RowIndex, TargetIndex},
     maps::{ProbeKind, ProbePolicy, Settings},
     pong::Pong,
@@ -210,7 +210,7 @@ impl SimulatedNetwork {
                 carrier_changes: changes as u32,
                 has_xdp: self.xdp[link],
                 is_lossy: false,
-                name: 0,
+                name: link.to_string().into(),
                 has_targets: true,
             }
         })
@@ -497,7 +497,7 @@ impl SimulatedNetwork {
         let source = (IpAddr::from(incoming.source).into(), 4862);
         let (_, rtt) = pong.apply(row, class, source, incoming.received);
         if let Some(rtt) = rtt {
-            row.set_ingress(index(incoming.link));
+            self.table.hosts()[pong.target()].set_interface(index(incoming.link));
             if let Some(exchange) = pong.exchange(row, rtt) {
                 self.table.clocks()[pong.target()].set(exchange);
             }
@@ -512,8 +512,12 @@ impl SimulatedNetwork {
         let Some(&row) = self.directory.get(&beat.identity()) else {
             return false;
         };
-        let row = &self.table.rows()[row];
-        !beat.is_for_daemon() && beat.apply(row, incoming.received).is_ok()
+        let (row, check) = (&self.table.rows()[row], &self.table.hosts()[row]);
+        let fate = (!beat.is_for_daemon()).then(|| beat.apply(row, incoming.received).ok());
+        if fate == Some(Some(BeatFate::Ok)) {
+            check.set_interface(index(incoming.link));
+        }
+        fate.flatten().is_some()
     }
 
     fn verify(&self, incoming: &Incoming) -> Option<Beat> {

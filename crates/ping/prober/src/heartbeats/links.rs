@@ -1,0 +1,155 @@
+//! Decides since when this machine's links could have brought a service's beats.
+//!
+//! A service needs the links of its host, and the link of its last beat. A link that is down
+//! excuses its silence until its host is heard again, and its session then starts anew.
+//!
+//! A pong does not vouch for a link that only beats use, such as a management network. Otherwise,
+//! the failure of that link would make the services of all hosts dead.
+
+use heartprobe_rows::outages::{HostPath, LocalOutages};
+use heartprobe_time::Moment;
+use probe_common::{
+    index::{InterfaceIndex, ServiceIndex, TargetIndex},
+    row::session::NewestBeat,
+};
+
+use super::{Heartbeats, session::ServiceSession};
+use crate::context::Context;
+
+/// Since when a service's beats can arrive, or else the interface that prevents it, if it is known.
+pub(super) type LinkStatus = Result<Moment, InterfaceIndex>;
+
+/// Returns the interface and the time of a service's last beat, if this run has received it itself.
+fn last_beat(context: &Context, service: ServiceIndex) -> (InterfaceIndex, Moment) {
+    let observed = &context.observed;
+    let row = observed.sessions.row_index(service);
+    let interface = observed.table.hosts()[row].interface();
+    let at = Some(observed.table.rows()[row].newest_beat().at).filter(|_| interface.is_known());
+    (interface, Moment(at.unwrap_or(0)))
+}
+
+/// Stores the interface of a service's newest beat, which arrived `at` that time, unless eBPF has.
+fn store_interface(context: &Context, service: ServiceIndex, known: &ServiceSession, at: Moment) {
+    let check = &context.observed.table.hosts()[context.observed.sessions.row_index(service)];
+    if at == Moment(0) || known.is_from_peer {
+        check.set_interface(InterfaceIndex::default());
+    } else if let Some(arrival) = known.arrival.filter(|arrival| arrival.at >= at) {
+        check.set_interface(arrival.interface);
+    }
+}
+
+/// Returns whether this run has received a beat of a service, and so knows its link.
+pub(super) fn has_link(context: &Context, service: ServiceIndex, known: &ServiceSession) -> bool {
+    known.arrival.is_some() || last_beat(context, service).0.is_known()
+}
+
+/// Returns the link of the beats that `receiver` gets. eBPF sees only the parent of a VLAN, and the
+/// socket the VLAN itself.
+fn beat_link(
+    outages: &LocalOutages,
+    known: &ServiceSession,
+    receiver: InterfaceIndex,
+) -> InterfaceIndex {
+    let at_socket = known.arrival.map(|arrival| arrival.interface);
+    let is_on_receiver = |&link: &_| link == receiver || outages.is_on(link, receiver);
+    at_socket.filter(is_on_receiver).unwrap_or(receiver)
+}
+
+/// Returns whether the pongs of a host use a link.
+fn has_pongs(outages: &LocalOutages, host: &HostPath, link: InterfaceIndex) -> bool {
+    let is_same = |other| link == other || outages.is_on(link, other) && outages.is_on(other, link);
+    is_same(host.receiver()) || is_same(host.outgoing) && outages.is_on(link, host.incoming)
+}
+
+impl Heartbeats {
+    /// Returns since when a service's beats can arrive.
+    pub(super) fn link_status(
+        &mut self,
+        context: &Context,
+        service: ServiceIndex,
+        newest: NewestBeat,
+        now: Moment,
+    ) -> Option<LinkStatus> {
+        let (known, outages) = (self.get(service)?, &context.outages);
+        store_interface(context, service, known, Moment(newest.at));
+        let host = context.host_path(known.target);
+        let (receiver, own_beat) = last_beat(context, service);
+        let link = beat_link(outages, known, receiver);
+        let of_beats = |heard| {
+            let path = HostPath {
+                heard,
+                ..HostPath::default()
+            };
+            let since = outages.works_since([link, receiver], &path);
+            since.map_err(|interface| interface.index)
+        };
+
+        let mut status = of_beats(own_beat);
+        // Compare the links only while both are in use: a failure may have changed the route since.
+        let interval = known.policy_limits(newest.session).interval;
+        let shares_link = if status.is_ok() && now.since(own_beat) < interval && !host.is_rerouted()
+        {
+            has_pongs(outages, &host, link)
+        } else {
+            known.shares_link
+        };
+        let was_vouched_for = known.is_vouched_for && !known.is_unchecked(newest);
+        let has_moved = was_vouched_for && shares_link && !has_pongs(outages, &host, link);
+        let mut vouched = None;
+        if has_moved {
+            status = Ok(Moment(0));
+        } else if status.is_err() {
+            let heard = self.host_heard(context, known.target, shares_link);
+            status = of_beats(heard);
+            vouched = (status.is_ok() && !was_vouched_for).then_some(heard);
+        }
+
+        let of_host =
+            |heard| self.host_status(outages, known, &HostPath { heard, ..host }, receiver);
+        let of_host =
+            of_host(own_beat).or_else(|_| of_host(self.host_heard(context, known.target, true)));
+        let expected = Some(receiver).filter(|index| index.is_known() && !has_moved);
+        let lossless = outages.lossless_since([expected.unwrap_or(host.receiver())], &host);
+        let lossless = lossless.map_err(|interface| interface.index);
+
+        let known = self.get_mut(service)?;
+        known.shares_link = shares_link;
+        known.is_vouched_for = was_vouched_for || vouched.is_some();
+        known.hidden = known.hidden.max(vouched.unwrap_or_default());
+        Some(status.and_then(|since| Ok(since.max(of_host?).max(lossless?))))
+    }
+
+    /// Returns since when the links of a service's host have worked. `receiver` is the interface of
+    /// its last beat.
+    fn host_status(
+        &self,
+        outages: &LocalOutages,
+        known: &ServiceSession,
+        host: &HostPath,
+        receiver: InterfaceIndex,
+    ) -> LinkStatus {
+        let since = outages.works_since(host.interfaces(), host);
+        let since = since.map_err(|interface| interface.index)?;
+        if receiver.is_known() || host.incoming.is_known() {
+            return Ok(since);
+        }
+        // Nothing has shown the way from this host, so it may be any link that brings beats.
+        let others = self.interfaces.iter().copied();
+        let others = outages.works_since(others.filter(|&index| outages.exists(index)), host);
+        let since = since.max(others.map_err(|interface| interface.index)?);
+        let routed = match known.address {
+            _ if host.outgoing.is_known() || host.heard > Moment(0) => Some(since),
+            Some(_) if outages.knows_routes() => None,
+            _ => outages.any_works_since(),
+        };
+        Ok(since.max(routed.ok_or_else(InterfaceIndex::default)?))
+    }
+
+    /// Returns when a beat last arrived from a host, or also when its last answered ping left.
+    fn host_heard(&self, context: &Context, target: TargetIndex, by_pongs: bool) -> Moment {
+        let host = self.hosts.get(target).filter(|_| by_pongs);
+        let beats = self.hosts.services(target);
+        let beats = beats.map(|service| last_beat(context, service).1);
+        beats.fold(host.map_or(Moment(0), |host| host.answered), Moment::max)
+    }
+}

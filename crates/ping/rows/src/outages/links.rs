@@ -1,0 +1,221 @@
+//! The interfaces of this machine, and since when each has worked.
+//!
+//! A removed interface counts as down until it has a successor: an interface of the same name, or a
+//! newer one that the host is routed through.
+
+use std::{sync::Arc, time::Duration};
+
+use heartprobe_time::{Moment, nanos};
+use probe_common::index::InterfaceIndex;
+
+/// How long an interface is distrusted after it comes up. The kernel resolves its neighbours again,
+/// at one request per second, and holds back pings meanwhile.
+pub(super) const SETTLE: Duration = Duration::from_secs(2);
+
+/// The longest outage that counts as short, ns. It can hide a beat of a long session only if that
+/// beat is due just then.
+pub const SHORT: u64 = nanos(Duration::from_mins(5));
+
+/// How many removed interfaces are remembered: containers add and remove them often.
+const REMOVED: usize = 64;
+
+/// An interface of this machine.
+#[expect(clippy::struct_excessive_bools, reason = "they are independent facts")]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Interface {
+    /// Its index.
+    pub index: InterfaceIndex,
+    /// Its name. A tunnel or an adapter that returns has its old name and a new index.
+    pub name: Arc<str>,
+    /// Whether targets are routed through it.
+    pub has_targets: bool,
+    /// The interface by which its frames arrive: a VLAN's parent, or itself.
+    pub parent: InterfaceIndex,
+    /// Whether it is up and has a carrier.
+    pub works: bool,
+    /// How often its carrier has changed, which shows short outages.
+    pub carrier_changes: u32,
+    /// Whether eBPF receives its pongs, so that they need no room in a socket.
+    pub has_xdp: bool,
+    /// Whether it loses many frames, because this machine does not fetch them in time.
+    pub is_lossy: bool,
+}
+
+/// An interface that exists, or was removed lately.
+#[derive(Clone, Debug)]
+pub(super) struct TrackedLink {
+    /// `has_targets` stays set, because the routes of an interface vanish before it does.
+    pub(super) interface: Interface,
+    pub(super) exists: bool,
+    /// When its name was first seen.
+    added: Moment,
+    /// When it was last seen to go down, come up, change its carrier or vanish.
+    changed: Moment,
+    /// When it last stopped working.
+    down: Moment,
+    /// When its last outage ended.
+    settled: Moment,
+    /// When it last stopped losing many frames.
+    drained: Moment,
+}
+
+impl TrackedLink {
+    /// Returns since when it has worked for a host that was last `heard` then; `None`: it does not.
+    pub(super) fn works_since(&self, heard: Moment) -> Option<Moment> {
+        if self.interface.works {
+            Some(self.settled)
+        } else {
+            (heard > self.changed).then_some(self.changed)
+        }
+    }
+
+    /// Returns since when it has lost few frames; `None` if it loses many.
+    pub(super) fn lossless_since(&self) -> Option<Moment> {
+        (!self.interface.is_lossy).then_some(self.drained)
+    }
+
+    /// Returns whether it has this index, of which a receiver may have kept only the low 16 bits.
+    fn has_index(&self, index: InterfaceIndex) -> bool {
+        let own = self.interface.index.0;
+        index.is_known() && [own, own & 0xffff].contains(&index.0)
+    }
+
+    fn update(&mut self, new: &Interface, now: Moment) {
+        let old = std::mem::replace(&mut self.interface, new.clone());
+        self.interface.has_targets |= old.has_targets;
+        if (old.works, old.carrier_changes) != (new.works, new.carrier_changes) {
+            (self.changed, self.settled) = (now, now + SETTLE);
+        }
+        if old.works {
+            self.down = now;
+        }
+        if old.is_lossy {
+            self.drained = now + SETTLE;
+        }
+    }
+
+    fn remove(&mut self, now: Moment) {
+        let removed = Interface {
+            works: false,
+            is_lossy: false,
+            ..self.interface.clone()
+        };
+        self.update(&removed, now);
+        (self.exists, self.changed) = (false, now);
+    }
+}
+
+/// All interfaces, the oldest first.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Links {
+    links: Vec<TrackedLink>,
+    /// Whether any has ever been down or removed.
+    pub(super) have_failed: bool,
+}
+
+impl Links {
+    /// Sets the interfaces at `now`. Returns the end of a long outage, if one has just ended.
+    pub(super) fn set(&mut self, interfaces: &[Interface], now: Moment) -> Option<Moment> {
+        let settled = if self.links.is_empty() {
+            now
+        } else {
+            now + SETTLE
+        };
+        let is_listed = |old: &Interface| interfaces.iter().any(|new| new.index == old.index);
+        for link in &mut self.links {
+            if link.exists && !is_listed(&link.interface) {
+                link.remove(now);
+            }
+        }
+        let mut long = None;
+        for interface in interfaces {
+            let link = self.find_or_add(interface, now, settled);
+            let was_down = !link.interface.works || link.changed == now;
+            if was_down && interface.works && now.since(link.down) > SHORT {
+                long = Some(settled);
+            }
+            link.update(interface, now);
+        }
+        self.have_failed |= self.links.iter().any(|link| !link.interface.works);
+        self.forget_removed();
+        long
+    }
+
+    fn find_or_add(&mut self, new: &Interface, now: Moment, settled: Moment) -> &mut TrackedLink {
+        let is_same = |link: &TrackedLink| link.exists && link.interface.index == new.index;
+        if let Some(position) = self.links.iter().position(is_same) {
+            return &mut self.links[position];
+        }
+        let predecessor = self
+            .links
+            .iter()
+            .rfind(|old| old.interface.name == new.name);
+        let link = TrackedLink {
+            interface: new.clone(),
+            exists: true,
+            added: predecessor.map_or(now, |old| old.added),
+            changed: now,
+            down: predecessor
+                .filter(|old| !old.exists)
+                .map_or(now, |old| old.down),
+            settled,
+            drained: Moment(0),
+        };
+        self.links.push_mut(link)
+    }
+
+    fn forget_removed(&mut self) {
+        let removed = self.links.iter().filter(|link| !link.exists).count();
+        for _ in REMOVED..removed {
+            let removed = self
+                .links
+                .iter()
+                .enumerate()
+                .filter(|(_, link)| !link.exists);
+            let least = removed.min_by_key(|(_, link)| (link.interface.has_targets, link.changed));
+            if let Some((position, _)) = least {
+                self.links.remove(position);
+            }
+        }
+    }
+
+    /// Remembers an interface after its removal for as long as one with targets.
+    pub(super) fn keep(&mut self, index: InterfaceIndex) {
+        for link in self.links.iter_mut().filter(|link| link.has_index(index)) {
+            link.interface.has_targets = true;
+        }
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = &TrackedLink> {
+        self.links.iter()
+    }
+
+    /// Returns the links that an index stands for now, for a host that was last `heard` then and is
+    /// routed by `outgoing`. There are several only if indexes were reused.
+    pub(super) fn resolve(
+        &self,
+        index: InterfaceIndex,
+        outgoing: InterfaceIndex,
+        heard: Moment,
+    ) -> impl Iterator<Item = &TrackedLink> {
+        let successor = move |old: &TrackedLink| {
+            let mut links = self.links.iter();
+            let namesake = links
+                .clone()
+                .rfind(|new| new.interface.name == old.interface.name);
+            let replacement =
+                links.find(|new| new.exists && new.has_index(outgoing) && new.added >= old.changed);
+            namesake
+                .filter(|new| new.exists)
+                .or(replacement)
+                .or(namesake)
+        };
+        let matching = self.links.iter().filter(move |link| link.has_index(index));
+        let is_reused = matching.clone().any(|link| link.exists);
+        matching.filter_map(move |link| match link.exists {
+            true => Some(link),
+            false if is_reused && heard > link.changed => None,
+            false => successor(link),
+        })
+    }
+}
