@@ -9,6 +9,7 @@ mod hooks;
 mod hops;
 mod kernel_tables;
 mod kernels;
+mod links;
 mod offloads;
 mod outages;
 mod receive_outages;

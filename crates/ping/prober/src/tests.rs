@@ -2,6 +2,7 @@
 
 mod interruptions;
 mod limits;
+mod links;
 mod loss;
 mod simulation;
 
