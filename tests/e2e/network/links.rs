@@ -38,7 +38,7 @@ fn plug_second_link(net: &Net) {
 }
 
 fn timing(daemon: &Daemon<'_>) -> String {
-    daemon.json("/api/v1/summary")["timing"].to_string()
+    daemon.json("summary")["timing"].to_string()
 }
 
 #[test]
@@ -123,13 +123,14 @@ fn wider_route_that_takes_over_from_a_removed_link_kills_no_host() {
     // The route leads to the test's own fleet, which drops all that comes by it.
     net.monitor.ip("route add 198.18.0.0/15 via 198.18.2.2");
     net.fleet.ip("route add blackhole 198.18.2.1/32");
-    let _server = Server::start(&net.fleet, "198.19.0.1:80", None);
+    let target = "198.19.0.1:80";
+    let _server = Server::start(&net.fleet, target, None);
     let config = fleet(&[HOST]).replace("late_after:", "probe: tcp, port: 80, late_after:");
     let daemon = Daemon::run(&net.monitor, &config);
-    daemon.until_state(HOST, State::Up);
+    daemon.until_state(target, State::Up);
     net.unplug();
-    daemon.until_state(HOST, State::Unknown);
-    let scrape = daemon.holds(HOST, State::Unknown, 12);
+    daemon.until_state(target, State::Unknown);
+    let scrape = daemon.holds(target, State::Unknown, 12);
     assert_eq!(scrape.changes_to("dead"), 0, "{}", daemon.log());
 }
 

@@ -231,8 +231,9 @@ impl Router {
         // Native XDP on a bond names the member that a frame arrived on. Any member will do for
         // the next frame, so each stands for the bond.
         let as_received = |(link, interface): (&Link, &Interface)| {
-            let is_bond = |master: &&Interface| master.has_xdp && link.master == Some(master.index);
-            let bond = own.iter().find(is_bond).filter(|_| !interface.has_targets);
+            let master = link.master.and_then(|master| network.link(master));
+            let bond = master.filter(|master| receiver(monitor, master) == Receive::XdpNative);
+            let bond = bond.and_then(|bond| own.iter().find(|of| of.index == bond.index));
             Interface {
                 index: link.index,
                 ..bond.unwrap_or(interface).clone()

@@ -151,6 +151,8 @@ impl Prober {
             FleetChange::Add(target) => {
                 let is_own = self.is_own(target);
                 if is_own {
+                    // The number may still have the next hop of an earlier target.
+                    self.context.observed.forget_path(target);
                     self.place(target, now, Row::assign);
                 }
                 is_own
@@ -177,7 +179,6 @@ impl Prober {
                     self.context.observed.recent_pings.clear(target);
                     self.context.observed.table.clocks()[target].clear();
                     self.context.observed.table.hosts()[target].clear();
-                    self.context.observed.forget_path(target);
                     self.context.row(target).clear();
                 }
                 false

@@ -136,7 +136,8 @@ impl LocalOutages {
         self.long
     }
 
-    /// Returns whether any interface has ever been down. Until then, [`HostPath::heard`] is unused.
+    /// Returns whether an interface in use has ever been down. Until then, nothing needs to record
+    /// [`HostPath::heard`].
     pub const fn has_link_failed(&self) -> bool {
         self.links.have_failed
     }
@@ -209,9 +210,10 @@ impl LocalOutages {
 
     /// Returns whether an index stands for the same interface as `lower`, or for a VLAN on it.
     pub fn is_on(&self, index: InterfaceIndex, lower: InterfaceIndex) -> bool {
-        let [upper, lower] = [index, lower].map(|of| self.interface(of, &HostPath::default()));
-        let both = upper.zip(lower);
-        both.is_some_and(|(upper, lower)| [upper.index, upper.parent].contains(&lower.index))
+        // Names, because a member of a bond may stand for the bond.
+        let find = |index| self.interface(index, &HostPath::default());
+        let is_lower = |link: &Interface| find(lower).is_some_and(|lower| lower.name == link.name);
+        find(index).is_some_and(|link| is_lower(link) || find(link.parent).is_some_and(is_lower))
     }
 
     /// Returns whether an interface with this index exists now.

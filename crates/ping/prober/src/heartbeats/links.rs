@@ -72,10 +72,32 @@ impl Heartbeats {
     ) -> Option<LinkStatus> {
         let (known, outages) = (self.get(service)?, &context.outages);
         store_interface(context, service, known, Moment(newest.at));
-        let host = context.host_path(known.target);
+        let (target, host) = (known.target, context.host_path(known.target));
+        let (receiver, own_beat) = last_beat(context, service);
+        let of_host =
+            |heard| self.host_status(outages, known, &HostPath { heard, ..host }, receiver);
+        let of_host =
+            of_host(own_beat).or_else(|_| of_host(self.host_heard(context, target, true)));
+        let expected = Some(receiver).filter(|index| index.is_known());
+        let lossless = outages.lossless_since([expected.unwrap_or(host.receiver())], &host);
+        let lossless = lossless.map_err(|interface| interface.index);
+        let of_beats = self.beat_link_status(context, service, newest, &host, now)?;
+        Some(of_beats.and_then(|since| Ok(since.max(of_host?).max(lossless?))))
+    }
+
+    /// Returns since when the link of a service's last beat has worked, or has been vouched for.
+    fn beat_link_status(
+        &mut self,
+        context: &Context,
+        service: ServiceIndex,
+        newest: NewestBeat,
+        host: &HostPath,
+        now: Moment,
+    ) -> Option<LinkStatus> {
+        let (known, outages) = (self.get_mut(service)?, &context.outages);
         let (receiver, own_beat) = last_beat(context, service);
         let link = beat_link(outages, known, receiver);
-        let of_beats = |heard| {
+        let status = |heard| {
             let path = HostPath {
                 heard,
                 ..HostPath::default()
@@ -83,40 +105,27 @@ impl Heartbeats {
             let since = outages.works_since([link, receiver], &path);
             since.map_err(|interface| interface.index)
         };
-
-        let mut status = of_beats(own_beat);
+        let by_own_beat = status(own_beat);
         // Compare the links only while both are in use: a failure may have changed the route since.
-        let interval = known.policy_limits(newest.session).interval;
-        let shares_link = if status.is_ok() && now.since(own_beat) < interval && !host.is_rerouted()
-        {
-            has_pongs(outages, &host, link)
-        } else {
-            known.shares_link
-        };
-        let was_vouched_for = known.is_vouched_for && !known.is_unchecked(newest);
-        let has_moved = was_vouched_for && shares_link && !has_pongs(outages, &host, link);
-        let mut vouched = None;
-        if has_moved {
-            status = Ok(Moment(0));
-        } else if status.is_err() {
-            let heard = self.host_heard(context, known.target, shares_link);
-            status = of_beats(heard);
-            vouched = (status.is_ok() && !was_vouched_for).then_some(heard);
+        let is_current = now.since(own_beat) < known.policy_limits(newest.session).interval;
+        if by_own_beat.is_ok() && is_current && !host.is_rerouted() {
+            known.shares_link = has_pongs(outages, host, link);
         }
-
-        let of_host =
-            |heard| self.host_status(outages, known, &HostPath { heard, ..host }, receiver);
-        let of_host =
-            of_host(own_beat).or_else(|_| of_host(self.host_heard(context, known.target, true)));
-        let expected = Some(receiver).filter(|index| index.is_known() && !has_moved);
-        let lossless = outages.lossless_since([expected.unwrap_or(host.receiver())], &host);
-        let lossless = lossless.map_err(|interface| interface.index);
-
-        let known = self.get_mut(service)?;
-        known.shares_link = shares_link;
-        known.is_vouched_for = was_vouched_for || vouched.is_some();
-        known.hidden = known.hidden.max(vouched.unwrap_or_default());
-        Some(status.and_then(|since| Ok(since.max(of_host?).max(lossless?))))
+        known.is_vouched_for &= !known.is_unchecked(newest);
+        // After a failover, the old link may go on flapping without hiding the service.
+        if known.is_vouched_for && known.shares_link && !has_pongs(outages, host, link) {
+            return Some(Ok(Moment(0)));
+        }
+        if by_own_beat.is_ok() {
+            return Some(by_own_beat);
+        }
+        let (target, by_pongs) = (known.target, known.shares_link);
+        let heard = self.host_heard(context, target, by_pongs);
+        let (known, vouched) = (self.get_mut(service)?, status(heard));
+        if vouched.is_ok() && !std::mem::replace(&mut known.is_vouched_for, true) {
+            known.hidden = known.hidden.max(heard);
+        }
+        Some(vouched)
     }
 
     /// Returns since when the links of a service's host have worked. `receiver` is the interface of

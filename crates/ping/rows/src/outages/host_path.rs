@@ -52,7 +52,7 @@ impl HostPath {
 }
 
 /// When each target last answered, and which interfaces its route has left. It takes no memory and no time
-/// until a link has failed.
+/// until a link in use has failed.
 #[derive(Debug)]
 pub struct PathHistory(Zeroed<Entry>);
 

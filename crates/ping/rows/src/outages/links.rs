@@ -41,6 +41,12 @@ pub struct Interface {
     pub is_lossy: bool,
 }
 
+impl Interface {
+    const fn is_sound(&self) -> bool {
+        self.works && !self.is_lossy
+    }
+}
+
 /// An interface that exists, or was removed lately.
 #[derive(Clone, Debug)]
 pub(super) struct TrackedLink {
@@ -51,7 +57,7 @@ pub(super) struct TrackedLink {
     added: Moment,
     /// When it was last seen to go down, come up, change its carrier or vanish.
     changed: Moment,
-    /// When it last stopped working.
+    /// When it last worked without losing many frames.
     down: Moment,
     /// When its last outage ended.
     settled: Moment,
@@ -86,7 +92,7 @@ impl TrackedLink {
         if (old.works, old.carrier_changes) != (new.works, new.carrier_changes) {
             (self.changed, self.settled) = (now, now + SETTLE);
         }
-        if old.works {
+        if old.is_sound() {
             self.down = now;
         }
         if old.is_lossy {
@@ -109,7 +115,7 @@ impl TrackedLink {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Links {
     links: Vec<TrackedLink>,
-    /// Whether any has ever been down or removed.
+    /// Whether one with targets has ever been down or removed.
     pub(super) have_failed: bool,
 }
 
@@ -130,13 +136,14 @@ impl Links {
         let mut long = None;
         for interface in interfaces {
             let link = self.find_or_add(interface, now, settled);
-            let was_down = !link.interface.works || link.changed == now;
-            if was_down && interface.works && now.since(link.down) > SHORT {
+            let was_down = !link.interface.is_sound() || link.changed == now;
+            if was_down && interface.is_sound() && now.since(link.down) > SHORT {
                 long = Some(settled);
             }
             link.update(interface, now);
         }
-        self.have_failed |= self.links.iter().any(|link| !link.interface.works);
+        let has_failed = |link: &TrackedLink| link.interface.has_targets && !link.interface.works;
+        self.have_failed |= self.links.iter().any(has_failed);
         self.forget_removed();
         long
     }
@@ -179,10 +186,11 @@ impl Links {
         }
     }
 
-    /// Remembers an interface after its removal for as long as one with targets.
+    /// Treats a failed interface like one with targets, because messages depend on it.
     pub(super) fn keep(&mut self, index: InterfaceIndex) {
         for link in self.links.iter_mut().filter(|link| link.has_index(index)) {
             link.interface.has_targets = true;
+            self.have_failed = true;
         }
     }
 

@@ -324,6 +324,47 @@ fn long_outages_are_told_from_short_ones() {
 }
 
 #[test]
+fn lasting_loss_of_frames_and_a_lasting_removal_are_long_outages() {
+    let is_lossy = true;
+    for during in [
+        vec![Interface {
+            is_lossy,
+            ..interface(3, true)
+        }],
+        Vec::new(),
+    ] {
+        let mut outages = outages(&[interface(3, true)]);
+        outages.set_interfaces(&during, at(100));
+        outages.set_interfaces(&[interface(3, true)], at(500));
+        assert_eq!(outages.last_long(), at(502));
+    }
+}
+
+#[test]
+fn unused_interface_that_is_down_makes_pings_cost_nothing() {
+    let mut outages = outages(&[interface(3, true), interface(4, false)]);
+    assert!(!outages.has_link_failed());
+    outages.keep(InterfaceIndex(4));
+    assert!(outages.has_link_failed());
+}
+
+#[test]
+fn vlan_is_on_each_member_of_its_bond() {
+    let bond = interface(4, true);
+    let member = Interface {
+        index: InterfaceIndex(2),
+        ..bond.clone()
+    };
+    let vlan = Interface {
+        parent: bond.index,
+        ..interface(5, true)
+    };
+    let outages = outages(&[member, interface(3, true), bond, vlan]);
+    let is_on = |lower| outages.is_on(InterfaceIndex(5), InterfaceIndex(lower));
+    assert_eq!([2, 3, 4, 5].map(is_on), [true, false, true, true]);
+}
+
+#[test]
 fn outage_of_the_return_interface_excuses_pongs() {
     let vlan = Interface {
         parent: InterfaceIndex(3),
