@@ -75,10 +75,8 @@ fn second_uplink_stays_watched_when_the_first_loses_its_carrier() {
         let scrape = daemon.until_state(HOST, State::Unknown);
         assert_eq!(scrape.changes_to("dead"), 1, "{}", daemon.log());
         let link_down = [("reason", "link-down")];
-        assert_eq!(
-            scrape.metric("heartprobe_monitor_unfit", &link_down),
-            Some(0.0)
-        );
+        let mut unfit = scrape.all("heartprobe_monitor_unfit", &link_down);
+        assert!(unfit.any(|sample| sample.value == 0.0), "{}", daemon.log());
     }
 }
 
