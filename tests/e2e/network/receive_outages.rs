@@ -345,8 +345,8 @@ fn late_report_of_a_lost_carrier_makes_nothing_dead() {
 - {{name: pinged, interval: 200ms, timeout: 190ms, late_after: 180ms, dead_after: 2, targets: [{pinged}]}}
 - {{name: pushed, pings: off, session_timeout: 600ms, services: [web], targets: [{pushed}]}}"
     );
-    let daemon = Daemon::run(&net.monitor, &config);
     let _service = Service::of(pushed, "web").from(pinged).start(&net.fleet);
+    let daemon = Daemon::run(&net.monitor, &config);
     for _ in 0..3 {
         let until = |state| {
             let is_reached = |scrape: &Scrape| {
