@@ -332,6 +332,26 @@ fn rules_continue_when_the_disk_answers_after_pages_have_stopped_waiting() {
 }
 
 #[test]
+fn page_of_a_job_ends_while_an_unrelated_file_is_unread() {
+    require_root!();
+    let net = Net::new();
+    let (site, daemon) = Site::start(&net);
+    let mut slow = SlowFiles::default();
+    let daemon = daemon.restart_unready(Signal::TERM, || {
+        slow = SlowFiles::new([site.storage.join("action-history.json.gz")]);
+    });
+    daemon.until("an answer", WITHIN, |scrape| {
+        scrape.state(LATER) == Some(State::Up)
+    });
+    until_job(&daemon, "backup", "failed");
+    site.run_job("true");
+    site.until(&daemon, "the job's page ends", || {
+        site.lines("pages").contains(&"end job=backup".to_owned())
+    });
+    slow.assert_none_is_replaced();
+}
+
+#[test]
 fn start_removes_the_unfinished_files_of_a_kill() {
     require_root!();
     let net = Net::new();

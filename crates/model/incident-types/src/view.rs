@@ -145,9 +145,9 @@ pub trait FleetView {
         Vec::new()
     }
 
-    /// Returns the start of this run, in ms since the Unix epoch, while the findings may lack
-    /// faults that the last run saved.
-    fn lacks_findings_before(&self) -> Option<u64> {
+    /// Returns the start of this run, in ms since the Unix epoch, while the findings of a kind may
+    /// lack faults that the last run saved.
+    fn lacks_findings_before(&self, _kind: IncidentKind) -> Option<u64> {
         None
     }
 

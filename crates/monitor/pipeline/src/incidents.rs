@@ -35,7 +35,9 @@ use heartprobe_cluster::{
     outages::OutageBoard,
 };
 use heartprobe_feature::worker::Worker;
-use heartprobe_incidents::{Changes, FleetView as _, Role, Severity, Step, Tracker, text::Locale};
+use heartprobe_incidents::{
+    Changes, FleetView as _, IncidentKind, Role, Severity, Step, Tracker, text::Locale,
+};
 use heartprobe_live::{incidents::archive, parent_windows::CutBoard, snapshot::Live};
 use heartprobe_metrics::{MonitorMetrics, Unfit};
 use heartprobe_os::{
@@ -73,6 +75,12 @@ const LARGE_FLEET_FULL_READ_INTERVAL: Duration = Duration::from_mins(1);
 
 /// How long a stop waits for the last step. Without that step, the next run continues with incidents that are a few seconds older.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The files in which features keep the faults behind their findings.
+const FINDING_FILES: [(IncidentKind, &str); 2] = [
+    (IncidentKind::Job, "jobs.json.gz"),
+    (IncidentKind::Certificate, "certificates.json.gz"),
+];
 
 /// Publishes the incidents of the last run, and starts the thread.
 pub async fn start(
@@ -250,8 +258,8 @@ impl IncidentDriver {
             .map_or(Role::Alone, |cluster| cluster.role())
     }
 
-    /// Reports a stored file whose read is late, and returns whether there is one.
-    fn report_unread_file(&self) -> bool {
+    /// Reports a stored file whose read is late.
+    fn report_unread_file(&self) {
         let file = self.folder.as_deref().and_then(unread::late_in);
         let fault = file.as_ref().map(|file| {
             format!(
@@ -261,7 +269,14 @@ impl IncidentDriver {
         });
         let faults = self.live.extensions.board::<Faults>();
         faults.set(FaultSource::UnreadFile, fault);
-        file.is_some()
+    }
+
+    /// Returns the kinds of findings whose file is still being read.
+    fn unread_kinds(&self) -> Vec<IncidentKind> {
+        let unread = FINDING_FILES.into_iter().filter_map(|(kind, name)| {
+            unread::late_in(&self.folder.as_ref()?.join(name)).map(|_| kind)
+        });
+        unread.collect()
     }
 
     fn step(&mut self) {
@@ -298,8 +313,9 @@ impl IncidentDriver {
             time,
             self.started.elapsed(),
         );
+        self.report_unread_file();
         // Before the findings are read, which lack the content of such a file.
-        view.has_unread_file = self.report_unread_file();
+        view.unread_kinds = self.unread_kinds();
         view.has_older_peer = self
             .cluster
             .as_deref()

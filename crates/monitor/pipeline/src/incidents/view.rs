@@ -60,8 +60,8 @@ pub struct LiveView<'a> {
     /// A restored verdict is older than that, but was not confirmed meanwhile.
     uptime: Duration,
     pub has_older_peer: bool,
-    /// Whether the read of a stored file is late.
-    pub has_unread_file: bool,
+    /// The kinds of findings whose stored file is still being read.
+    pub unread_kinds: Vec<IncidentKind>,
 }
 
 impl<'a> LiveView<'a> {
@@ -78,7 +78,7 @@ impl<'a> LiveView<'a> {
             disputed: overview.disputed_targets(),
             changed: None,
             has_older_peer: false,
-            has_unread_file: false,
+            unread_kinds: Vec::new(),
             outages: live.extensions.board(),
             obstacles: live.extensions.board(),
             windows: live.maintenance.current(),
@@ -234,9 +234,9 @@ impl FleetView for LiveView<'_> {
             .collect()
     }
 
-    fn lacks_findings_before(&self) -> Option<u64> {
+    fn lacks_findings_before(&self, kind: IncidentKind) -> Option<u64> {
         let started = self.time.saturating_sub(self.uptime.as_millis() as u64);
-        self.has_unread_file.then_some(started)
+        self.unread_kinds.contains(&kind).then_some(started)
     }
 
     fn mesh(&self) -> Option<Arc<MeshFindings>> {

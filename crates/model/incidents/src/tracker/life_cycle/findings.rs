@@ -127,7 +127,8 @@ fn review(step: &Step<'_>, ledger: &mut Ledger, failing: &Failing<'_>) -> HashMa
         if open.headline().scope.finding().is_some() {
             let severity = open.headline().severity;
             // A fault in a file that the disk has yet to return has not recovered.
-            let is_unread = Some(open.headline().opened) < step.view.lacks_findings_before();
+            let unread_before = step.view.lacks_findings_before(open.headline().kind);
+            let is_unread = Some(open.headline().opened) < unread_before;
             recovery::refresh(open, now, Duration::ZERO, |_, member| {
                 match failing.get(&member.key) {
                     Some(finding) if has_reached(finding, severity) => Status::Failing,
