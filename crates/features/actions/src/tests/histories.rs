@@ -330,6 +330,23 @@ fn new_host_serves_if_no_other_is_up() {
 }
 
 #[test]
+fn new_host_that_recovers_before_it_is_heard_does_not_replace_the_last_one() {
+    let mut pool = Pool::sized(1, balancer_with_windows());
+    pool.starts(1);
+    let larger = fleet("web", 2, Probe::Heartprobe);
+    pool.actor.live.fleet.store(larger.into());
+    pool.set_side_service(1, Pending);
+    for states in [[Up, Pending], [Zombie, Dead], [Up, Up]] {
+        pool.set(1, states);
+        assert_eq!(excluded(&mut pool, "web", 2), [1], "{states:?}");
+    }
+    pool.set_window(0, true);
+    assert_eq!(excluded(&mut pool, "web", 2), [1]);
+    pool.set_side_service(1, Up);
+    assert_eq!(excluded(&mut pool, "web", 2), [0]);
+}
+
+#[test]
 fn renamed_group_keeps_only_its_zombie_out() {
     for is_new_rule in [false, true] {
         let mut rule = balancer();

@@ -200,8 +200,10 @@ impl BalancerWatch {
                 *awaited = AwaitedServices::NONE;
             }
             let seen = sighting(view, &reading, awaited, flapping.contains(&index), wait);
+            // A new host is out until all its services are heard, and must not count as up earlier.
             if let Evidence::Verdict(health) = seen.evidence
                 && !health.may_serve()
+                && !last.is_new
             {
                 awaited.note_failure(view.verdicts, reading.host, health == Health::Zombie);
             }
