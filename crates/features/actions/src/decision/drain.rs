@@ -5,8 +5,8 @@
 //! 2. The places are `at_most` of the whole group. One host always stays in service.
 //! 3. The places go to the hosts in the order of [`Rank`].
 //! 4. The last host that is up is never drained.
-//! 5. While no host is up, only dead hosts are drained, and none if all are dead. The fault may be
-//!    in the check, the agents or the monitor.
+//! 5. While no host is up, only dead hosts are drained outside a window, and none if all are dead.
+//!    The fault may be in the check, the agents or the monitor.
 //! 6. While every host is in a window, no working host is drained. Such a window silences pages.
 //!
 //! With `at_most: 100%`, every matching or flapping host is out.
