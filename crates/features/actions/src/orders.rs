@@ -268,15 +268,6 @@ impl Orders {
         true
     }
 
-    /// Has the delivered start for a subject repeated after `repeat_in`, in place of its planned time.
-    pub fn reschedule(&mut self, subject: &Subject, repeat_in: Option<Duration>, now: Moment) {
-        if let Some(scheduled) = self.all.get_mut(subject)
-            && scheduled.orders.is_in_effect()
-        {
-            scheduled.due = repetition(repeat_in, now);
-        }
-    }
-
     /// Returns what has changed since the last time, except by [`Orders::take_over`], and forgets what is done.
     pub fn take_changes(&mut self) -> Vec<TargetOrders> {
         let changed = self.all.values_mut().filter_map(|scheduled| {

@@ -135,9 +135,6 @@ impl RuleRunner {
         if self.rule != rule {
             self.undelivered = None;
         }
-        if self.rule.repeat != rule.repeat && !rule.dry_run {
-            self.journal.reschedule(&rule, &mut self.orders, now);
-        }
         self.rule = rule;
         self.verdicts.reconsider();
         if let Some(webhook) = self.rule.action.webhook() {

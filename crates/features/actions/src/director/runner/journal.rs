@@ -67,13 +67,6 @@ impl Journal {
         }
     }
 
-    /// Applies a changed `repeat` to the actions that are in effect.
-    pub fn reschedule(&self, rule: &ActionRule, orders: &mut Orders, now: Moment) {
-        for known in self.shared.of(&rule.name) {
-            orders.reschedule(&known.newest.subject(), repeat_in(rule, &known, now), now);
-        }
-    }
-
     /// Returns whether an order is about an incident whose end some monitor has decided to report.
     pub fn is_final(&self, event: &ActionEvent) -> bool {
         self.shared.is_final(&event.rule, event.subject())
