@@ -113,23 +113,21 @@ impl PoolHost {
         )
     }
 
-    /// Returns the placement of a host that is not drained. `is_refused`: it matches in vain.
-    fn in_service(self, none_up: bool, is_refused: bool) -> Placement {
+    /// Returns the traffic for a host that is not drained. `is_refused` means that the host matches
+    /// the rule, but a limit keeps it in service.
+    fn in_service(self, none_up: bool, is_refused: bool) -> Traffic {
         let serves = match self.health {
             _ if none_up => true,
             // While another host is up, requests to these would only fail.
             Health::Dead | Health::CutOff => false,
-            // The last run may have drained it, for a verdict that will soon be fresh.
+            // A zombie that was drained before a restart stays out until its verdict is fresh.
             Health::Zombie => is_refused || self.matches != Match::Stale,
             _ => is_refused,
         };
-        Placement {
-            traffic: if serves {
-                Traffic::On
-            } else {
-                Traffic::Unchanged
-            },
-            held_back: None,
+        if serves {
+            Traffic::On
+        } else {
+            Traffic::Unchanged
         }
     }
 
@@ -232,7 +230,10 @@ impl Pool<'_> {
         let all_dead = is_limited && self.count(PoolHost::is_dead) == whole;
         let all_in_window = is_limited && self.count(|host| host.in_window) == whole;
 
-        let in_service = |(_, host): &(_, PoolHost)| host.in_service(none_up, false);
+        let in_service = |(_, host): &(_, PoolHost)| Placement {
+            traffic: host.in_service(none_up, false),
+            held_back: None,
+        };
         let mut placements: Vec<_> = self.hosts.iter().map(in_service).collect();
         for (rank, number) in self.ranked(exempts) {
             let host = self.hosts[number].1;
@@ -240,27 +241,24 @@ impl Pool<'_> {
             let is_last = is_up && up == 1 || may_be_up && maybe_up == 1;
             let is_needed = is_last || rank == Rank::Flapping && !spares_flapping;
             let has_matched = matches!(host.claim, Some(Claim::Matched(_)));
-            let stays = |limit: Option<RuleLimit>| Placement {
-                held_back: limit.filter(|_| has_matched),
-                ..host.in_service(none_up, has_matched)
-            };
-            let refusal = match rank {
-                Rank::DownInWindow => None,
+            let (is_refused, limit) = match rank {
+                Rank::DownInWindow => (false, None),
                 // Nothing has failed, so this is no limit to warn of.
-                Rank::Working if all_in_window => Some(stays(None)),
-                _ if all_dead || none_up && rank != Rank::Dead => {
-                    Some(stays(Some(RuleLimit::NoneUp)))
-                }
-                _ if is_limited && is_needed || free == 0 => Some(stays(Some(RuleLimit::AtMost))),
+                Rank::Working if all_in_window => (true, None),
+                _ if all_dead || none_up && rank != Rank::Dead => (true, Some(RuleLimit::NoneUp)),
+                _ if is_limited && is_needed || free == 0 => (true, Some(RuleLimit::AtMost)),
                 _ => {
                     free -= 1;
-                    None
+                    (false, None)
                 }
             };
             // Without a fresh match, a host takes its place but is left as it is.
             let may_leave = has_matched && host.matches == Match::Fresh;
-            if let Some(placement) = refusal {
-                placements[number] = placement;
+            if is_refused {
+                placements[number] = Placement {
+                    traffic: host.in_service(none_up, has_matched),
+                    held_back: limit.filter(|_| has_matched),
+                };
             } else if host.is_out || may_leave {
                 placements[number].traffic = Traffic::Off;
                 up -= usize::from(is_up);

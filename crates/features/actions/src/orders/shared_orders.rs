@@ -205,7 +205,8 @@ impl SharedOrders {
         self.record_as(orders, false, now)
     }
 
-    /// Works like [`Self::record`]. If their time `is_news`, the same orders count as new, too.
+    /// Works like [`Self::record`]. With `is_news`, unchanged orders also count as a change, so
+    /// that the time of a repetition is saved and sent to the other monitors.
     pub fn record_as(&self, mut orders: TargetOrders, is_news: bool, now: Moment) -> bool {
         let mut known = self.known();
         orders.at = unix_millis(now);

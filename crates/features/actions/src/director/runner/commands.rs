@@ -34,7 +34,8 @@ pub struct CommandWatch {
     /// Those of the last decision; `None` if the rule or the fleet has changed since.
     inputs: Option<Inputs>,
     absences: Absences,
-    /// For the subjects that match or are active, if the rule acts on zombie hosts.
+    /// The services that each failed host must report before its action ends. Empty unless the rule
+    /// acts on zombie hosts.
     awaited: HashMap<Subject, AwaitedServices>,
 }
 
