@@ -11,7 +11,7 @@ use std::{
 use heartprobe_feature::worker::Worker;
 use heartprobe_incidents::Release;
 use heartprobe_live::maintenance::{Hold, Maintenance};
-use heartprobe_os::{files::replace_with, supervisor};
+use heartprobe_os::{files::replace_with, supervisor, threads};
 use heartprobe_storage::{
     failure_log::{FailureLog, Messages},
     file::{remove, replace},
@@ -215,16 +215,37 @@ impl ActionStorage {
     }
 }
 
-/// Reads the files of all rules, and creates their folder if necessary.
+/// Lists the folder of all rules, and creates it if necessary. Fails only if the folder may hold
+/// orders: a monitor without a usable folder must still act.
+fn list_files(folder: &Path) -> io::Result<Vec<fs::DirEntry>> {
+    use io::ErrorKind::{NotADirectory, NotFound, PermissionDenied};
+
+    let Err(error) = fs::create_dir_all(folder) else {
+        return fs::read_dir(folder)?.collect();
+    };
+    if let Err(cause) = fs::metadata(folder)
+        && !matches!(cause.kind(), NotFound | NotADirectory | PermissionDenied)
+    {
+        return Err(cause);
+    }
+    tracing::warn!(
+        "cannot create {}: {error}; after a restart actions start from scratch. Choose another folder with --storage.path",
+        folder.display()
+    );
+    Ok(Vec::new())
+}
+
+/// Reads the files of all rules. Blocks until their folder can be listed, so that it stays unread.
 fn read_files(folder: &Path) -> Files {
-    let entries = fs::create_dir_all(folder).and_then(|()| fs::read_dir(folder));
-    let entries = entries.inspect_err(|error| {
-        tracing::warn!(
-            "cannot create {}: {error}; after a restart actions start from scratch. Choose another folder with --storage.path",
-            folder.display()
-        );
+    let mut entries = list_files(folder).inspect_err(|error| {
+        let path = folder.display();
+        tracing::warn!(%path, "cannot list {path}: {error}; rules on verdicts wait until that succeeds");
     });
-    let files = entries.into_iter().flatten().flatten().filter_map(|entry| {
+    while entries.is_err() {
+        threads::sleep(CHECK_INTERVAL);
+        entries = list_files(folder);
+    }
+    let files = entries.into_iter().flatten().filter_map(|entry| {
         let (path, name) = (entry.path(), entry.file_name());
         let name = name.to_str()?;
         // A kill has left it. The files of the hold stay, because a command may be writing one.
@@ -504,6 +525,20 @@ mod tests {
         write_decision(&actions, ahead).unwrap();
         assert!(hold(folder.path(), true).unwrap());
         assert!(!hold(folder.path(), false).unwrap());
+    }
+
+    #[test]
+    fn folder_that_cannot_be_listed_is_not_empty() {
+        let folder = tempfile::tempdir().unwrap();
+        let actions = folder.path().join("actions");
+        // A loop of links stands in for a failing disk.
+        std::os::unix::fs::symlink(&actions, &actions).unwrap();
+        list_files(&actions).unwrap_err();
+        fs::remove_file(&actions).unwrap();
+        fs::write(&actions, "").unwrap();
+        for unusable in [actions.join("below"), actions] {
+            assert!(list_files(&unusable).unwrap().is_empty());
+        }
     }
 
     #[test]
