@@ -352,6 +352,27 @@ fn page_of_a_job_ends_while_an_unrelated_file_is_unread() {
 }
 
 #[test]
+fn open_incidents_continue_while_their_archive_is_unread() {
+    require_root!();
+    let net = Net::new();
+    let (site, daemon) = Site::start(&net);
+    let (ids, mut slow) = (open_ids(&daemon), SlowFiles::default());
+    let daemon = daemon.restart_unready(Signal::TERM, || {
+        let archive = site.storage.join("incidents/ended.1.jsonl");
+        fs::write(&archive, "").unwrap();
+        slow = SlowFiles::new([archive]);
+    });
+    daemon.until("an answer", WITHIN, |scrape| {
+        scrape.state(LATER) == Some(State::Up)
+    });
+    site.until(&daemon, "the same incidents", || {
+        let open = open_ids(&daemon);
+        ids.iter().all(|id| open.contains(id))
+    });
+    slow.assert_none_is_replaced();
+}
+
+#[test]
 fn start_removes_the_unfinished_files_of_a_kill() {
     require_root!();
     let net = Net::new();

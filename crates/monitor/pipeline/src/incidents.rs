@@ -45,14 +45,14 @@ use heartprobe_os::{
     supervisor::{self, Duty},
     threads,
 };
-use heartprobe_storage::{reading::Reading, unread};
+use heartprobe_storage::unread;
 
 pub(crate) use self::obstacles::Obstacles;
 use self::{
     changes::ChangeFinder,
     gray::GrayFailures,
     pauses::PauseWait,
-    storage::{EarlierIncidents, IncidentStorage},
+    storage::{EarlierIncidents, IncidentReading, IncidentStorage},
     vetoes::UnsignedVetoes,
     view::LiveView,
 };
@@ -97,17 +97,16 @@ pub async fn start(
             .clone()
     });
     let mut reading = match &folder {
-        Some(folder) => storage::read(folder).await,
-        None => Reading::default(),
+        Some(folder) => IncidentReading::start(folder).await,
+        None => IncidentReading::default(),
     };
     live.incidents.page_url.get_or_init(|| locale.url.clone());
     live.incidents.locale.get_or_init(|| locale.clone());
     let storage = storage.map(Path::to_owned);
     let driver =
         move |earlier| IncidentDriver::new(live, metrics, cluster, storage, locale, earlier);
-    let earlier = reading.poll(|earlier| earlier);
-    if !reading.is_pending() {
-        let driver = driver(earlier.unwrap_or_default())?;
+    if reading.poll() {
+        let driver = driver(reading.take())?;
         return Worker::with_duty("incidents", Duty::Vital, EXIT_TIMEOUT, move |stopped| {
             driver.run(&stopped, reading);
         });
@@ -124,20 +123,14 @@ pub async fn start(
     )
 }
 
-/// Returns the incidents of the last run, or none if the disk hangs; `None` if the monitor stops.
+/// Returns the incidents of the last run that are read in time; `None` if the monitor stops.
 fn wait_for_disk(
-    reading: &mut Reading<EarlierIncidents>,
+    reading: &mut IncidentReading,
     stopped: &mpsc::Receiver<Infallible>,
 ) -> Option<EarlierIncidents> {
     while supervisor::receive(stopped, BUSY_INTERVAL) == Err(mpsc::RecvTimeoutError::Timeout) {
-        if let Some(earlier) = reading.poll(|earlier| earlier) {
-            return Some(earlier);
-        }
-        if reading.is_overdue() {
-            tracing::warn!(
-                "continuing without the incidents of the last run: outages that last get new incidents"
-            );
-            return Some(EarlierIncidents::default());
+        if reading.poll() || reading.gives_up() {
+            return Some(reading.take());
         }
     }
     None
@@ -210,12 +203,12 @@ impl IncidentDriver {
     }
 
     /// Runs until the monitor stops. `overdue` is the read that the tracker has not waited for.
-    fn run(mut self, stopped: &mpsc::Receiver<Infallible>, mut overdue: Reading<EarlierIncidents>) {
+    fn run(mut self, stopped: &mpsc::Receiver<Infallible>, mut overdue: IncidentReading) {
         threads::yield_to_probers();
         let (mut seen, mut busy_until, mut idle_until) = (0, Instant::now(), Instant::now());
         let mut pause = PauseWait::new(clock::boot_time());
         while supervisor::receive(stopped, BUSY_INTERVAL) == Err(mpsc::RecvTimeoutError::Timeout) {
-            overdue.poll(drop);
+            overdue.discard_late();
             // In a cluster, the votes of the other monitors are fresh.
             if self.cluster.is_none()
                 && pause.waits(&self.live.whole_fleet().classes, clock::boot_time())

@@ -91,20 +91,78 @@ pub struct EarlierIncidents {
     pub ended: Vec<Arc<Incident>>,
 }
 
-pub async fn read(folder: &Path) -> Reading<EarlierIncidents> {
-    let paths = [FILE.name, register_file::NAME].map(|name| folder.join(name));
-    let folder = folder.to_owned();
-    let read = move || {
-        let mut open = FILE.read(&folder, |json| OpenIncidents::parse(&json));
-        if let Some((open, register)) = open.as_mut().zip(register_file::read(&folder)) {
-            open.incidents.set_register(register);
+/// The reads of [`EarlierIncidents`]. They are separate, so that an archive that hangs does not
+/// cost the open incidents.
+#[derive(Default)]
+pub struct IncidentReading {
+    open: Reading<Option<OpenIncidents>>,
+    ended: Reading<Vec<Arc<Incident>>>,
+    earlier: EarlierIncidents,
+}
+
+impl IncidentReading {
+    pub async fn start(folder: &Path) -> Self {
+        let paths = [FILE.name, register_file::NAME].map(|name| folder.join(name));
+        let (folder, archive_folder) = (folder.to_owned(), folder.to_owned());
+        let read_open = move || {
+            let mut open = FILE.read(&folder, |json| OpenIncidents::parse(&json));
+            if let Some((open, register)) = open.as_mut().zip(register_file::read(&folder)) {
+                open.incidents.set_register(register);
+            }
+            open
+        };
+        let read_ended = move || {
+            // An unreadable archive cannot be appended to either, and the writer logs that.
+            let mut ended = archive::find(&archive_folder, 0, RECENT, |_| true).unwrap_or_default();
+            ended.reverse();
+            ended
+        };
+        // The archive is only appended to, so it needs no protection.
+        let (open, ended) = tokio::join!(
+            Reading::start(paths.into(), read_open),
+            Reading::start(Vec::new(), read_ended)
+        );
+        Self {
+            open,
+            ended,
+            earlier: EarlierIncidents::default(),
         }
-        // An unreadable archive cannot be appended to either, and the writer logs that.
-        let mut ended = archive::find(&folder, 0, RECENT, |_| true).unwrap_or_default();
-        ended.reverse();
-        EarlierIncidents { open, ended }
-    };
-    Reading::start(paths.into(), read).await
+    }
+
+    /// Takes in the reads that have ended, and returns whether both have.
+    pub fn poll(&mut self) -> bool {
+        self.open.poll(|open| self.earlier.open = open);
+        self.ended.poll(|ended| self.earlier.ended = ended);
+        !self.open.is_pending() && !self.ended.is_pending()
+    }
+
+    /// Returns whether the tracker has waited long enough, and logs what it will lack.
+    pub fn gives_up(&self) -> bool {
+        if !self.open.is_overdue() {
+            return false;
+        }
+        if self.open.is_pending() {
+            tracing::warn!(
+                "continuing without the incidents of the last run: outages that last get new incidents"
+            );
+        } else {
+            tracing::warn!(
+                "continuing without the ended incidents: their archive is still being read"
+            );
+        }
+        true
+    }
+
+    /// Returns what has been read so far.
+    pub fn take(&mut self) -> EarlierIncidents {
+        std::mem::take(&mut self.earlier)
+    }
+
+    /// Drops the results that have arrived too late, which lets their files be replaced.
+    pub fn discard_late(&mut self) {
+        self.open.poll(drop);
+        self.ended.poll(drop);
+    }
 }
 
 /// What one write saves.
