@@ -65,7 +65,8 @@ impl<'net> Site<'net> {
              jobs: [{{name: backup, every: 7d}}]\n\
              actions:\n\
              - {{name: page, trigger: incidents, command: {}}}\n\
-             - {{name: fence, states: [dead], for: 1s, at_most: 100%, command: {}}}\n",
+             - {{name: fence, states: [dead], for: 1s, at_most: 100%, command: {}}}\n\
+             - {{name: hook, states: [dead], for: 1s, at_most: 100%, dry_run: true, webhook: {{url: 'http://127.0.0.1:9/'}}}}\n",
             record("pages", "$HEARTPROBE_SCOPE"),
             record("fenced", "$HEARTPROBE_TARGET"),
         );
@@ -316,7 +317,13 @@ fn rules_continue_when_the_disk_answers_after_pages_have_stopped_waiting() {
     });
     site.kill_later(&daemon);
     assert_eq!(site.lines("fenced").len(), 1);
+    let has_called_hook = || {
+        let is_call = |line: &str| line.contains("action hook") && line.contains(LATER);
+        daemon.log().lines().any(is_call)
+    };
+    assert!(!eventually(Duration::from_secs(3), has_called_hook));
     slow.answer();
+    site.until(&daemon, "the webhook", has_called_hook);
     site.until(&daemon, "the next action", || {
         site.lines("fenced").len() > 1
     });

@@ -211,10 +211,11 @@ impl Director {
         self.save();
     }
 
-    /// Returns the rules that may run. Until the storage is read, the hold and the hosts that count
-    /// against `at_most` are unknown, so only messages go out.
+    /// Returns the rules that may run. Until the storage is read, the hold and earlier orders are
+    /// unknown, and a failover could run twice. Rules on incidents run anyway, to hide no outage.
     fn safe_rules(&self, rules: &ActionRules) -> ActionRules {
-        let is_safe = |rule: &&Arc<ActionRule>| self.storage.is_read() || rule.notifies();
+        let is_safe =
+            |rule: &&Arc<ActionRule>| self.storage.is_read() || rule.trigger != Trigger::Verdicts;
         rules.iter().filter(is_safe).cloned().collect()
     }
 
