@@ -197,10 +197,13 @@ impl Director {
                 Err(mpsc::TryRecvError::Empty) => {}
                 Err(mpsc::TryRecvError::Disconnected) => break,
             }
-            if self.storage.finish_reading() {
-                for runner in self.runners.iter().filter(|runner| !runner.is_retired) {
-                    self.restore_orders(&runner.rule);
+            let merge = |storage: &ActionStorage| {
+                for runner in self.runners.iter_mut().filter(|runner| !runner.is_retired) {
+                    runner.add_stored(storage.read_orders(&runner.rule.name));
+                    save(runner, storage);
                 }
+            };
+            if self.storage.finish_reading(merge) {
                 self.set_rules(&rules);
             }
             self.poll(clock::monotonic());

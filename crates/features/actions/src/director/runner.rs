@@ -406,6 +406,11 @@ impl RuleRunner {
             .push(&self.rule, &mut self.orders, self.is_retired, now);
     }
 
+    /// Adds the orders of the last run, which the disk has returned after the rule's start.
+    pub fn add_stored(&mut self, stored: Vec<TargetOrders>) {
+        self.journal.add_stored(stored);
+    }
+
     /// Returns the orders as they are kept over a restart, if they have changed since the last call.
     pub fn save(&mut self) -> Option<Vec<TargetOrders>> {
         self.journal.save(&self.rule, &self.orders, self.is_retired)

@@ -116,12 +116,16 @@ impl ActionStorage {
     }
 
     /// Takes in the folder if its read has ended late. Returns whether that has just happened.
-    pub(crate) fn finish_reading(&mut self) -> bool {
-        let known = self.files.get_mut().unwrap_or_else(PoisonError::into_inner);
-        let taken = self.reading.poll(|(files, hold)| {
+    /// Orders that were queued meanwhile lack the stored ones, so `merge` must write them again.
+    pub(crate) fn finish_reading(&mut self, merge: impl FnOnce(&Self)) -> bool {
+        let mut reading = std::mem::take(&mut self.reading);
+        let taken = reading.poll(|(files, hold)| {
             self.maintenance.set_hold(hold);
-            known.extend(files);
+            (self.shared.changed()).retain(|name, _| !files.contains_key(name));
+            self.files().extend(files);
+            merge(self);
         });
+        self.reading = reading;
         taken.is_some()
     }
 
@@ -381,6 +385,10 @@ impl StorageState {
     /// Writes what has changed. What cannot be written is kept for the next time, unless it has changed again.
     fn write_changed(&self, folder: &Path) -> io::Result<()> {
         let _flushed = self.flushed().take();
+        // The queue must stay in place until the stored orders have been merged into it.
+        if unread::late_in(folder).is_some() {
+            return Ok(());
+        }
         let changed = std::mem::take(&mut *self.changed());
         let mut result = Ok(());
         for (name, orders) in changed {
@@ -525,6 +533,38 @@ mod tests {
         write_decision(&actions, ahead).unwrap();
         assert!(hold(folder.path(), true).unwrap());
         assert!(!hold(folder.path(), false).unwrap());
+    }
+
+    #[tokio::test]
+    async fn orders_that_were_queued_while_the_folder_was_unread_replace_no_stored_ones() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut storage = ActionStorage::open(folder.path(), Arc::default()).unwrap();
+        let actions = folder.path().join("actions");
+        for name in ["page", "removed"] {
+            fs::write(file(&actions, name), "old").unwrap();
+        }
+        let (stored, (disk, answer)) = (read_files(&actions), mpsc::channel::<()>());
+        let read = move || {
+            let _ = answer.recv();
+            (stored, Hold::default())
+        };
+        storage.reading = Reading::start(vec![actions.clone()], read).await;
+        storage.write("page".into(), b"new".to_vec());
+        storage.write("removed".into(), Vec::new());
+        drop(disk);
+        let merge = |storage: &ActionStorage| {
+            let merged = [storage.read("page").unwrap(), b" new".to_vec()].concat();
+            storage.write("page".into(), merged);
+        };
+        let start = Instant::now();
+        let content = |name| fs::read_to_string(file(&actions, name)).unwrap();
+        while content("page") == "old" {
+            assert!(start.elapsed() < Duration::from_secs(20));
+            storage.finish_reading(merge);
+            thread::yield_now();
+        }
+        drop(storage);
+        assert_eq!(["page", "removed"].map(content), ["old new", "old"]);
     }
 
     #[test]

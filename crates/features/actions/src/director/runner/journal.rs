@@ -67,6 +67,14 @@ impl Journal {
         }
     }
 
+    /// Merges orders that were read late, and has the result saved even while the rule is held.
+    pub fn add_stored(&mut self, stored: Vec<TargetOrders>) {
+        for orders in stored {
+            self.shared.merge(orders);
+        }
+        self.is_dirty = true;
+    }
+
     /// Returns whether an order is about an incident whose end some monitor has decided to report.
     pub fn is_final(&self, event: &ActionEvent) -> bool {
         self.shared.is_final(&event.rule, event.subject())
