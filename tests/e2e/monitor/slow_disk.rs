@@ -380,6 +380,39 @@ fn open_incidents_continue_while_their_archive_is_unread() {
 }
 
 #[test]
+fn invalid_list_with_an_unread_copy_hides_no_other_list() {
+    require_root!();
+    let (net, storage, lists) = (Net::new(), folder(), folder());
+    let _host = Host::start(&net.fleet, ZOMBIE);
+    let [first, second] = ["a.json", "b.json"].map(|name| lists.path().join(name));
+    for (file, host) in [(&first, DEAD), (&second, LATER)] {
+        fs::write(file, format!(r#"[{{"targets": ["{host}"]}}]"#)).unwrap();
+    }
+    let config = format!(
+        "groups: [{{name: listed, interval: 1s, file_sd_configs: [{{files: ['{}/*.json']}}]}}]",
+        lists.path().display()
+    );
+    let saved = storage.path().join("lists");
+    let daemon = Daemon::run_in(storage, &net.monitor, &config);
+    let copies = || {
+        let mut files = files_in(&saved);
+        files.retain(|file| file.extension().is_some_and(|suffix| suffix == "json"));
+        files
+    };
+    assert!(eventually(WITHIN, || saved.exists() && copies().len() == 2));
+
+    let mut slow = SlowFiles::default();
+    let daemon = daemon.restart_unready(Signal::TERM, || {
+        slow = SlowFiles::new(copies());
+        fs::write(&first, "[{").unwrap();
+        fs::write(&second, format!(r#"[{{"targets": ["{ZOMBIE}"]}}]"#)).unwrap();
+    });
+    daemon.until("the target of the valid list", WITHIN, |scrape| {
+        scrape.state(ZOMBIE) == Some(State::Up)
+    });
+}
+
+#[test]
 fn start_removes_the_unfinished_files_of_a_kill() {
     require_root!();
     let net = Net::new();

@@ -7,7 +7,7 @@ use std::{
     fs,
     path::{Path, PathBuf},
     sync::{
-        Arc,
+        Arc, Weak,
         atomic::{AtomicBool, Ordering::Relaxed},
         mpsc,
     },
@@ -36,6 +36,8 @@ pub struct SavedLists {
     folder: Arc<Path>,
     failures: Arc<FailureLog>,
     is_damage_logged: Arc<AtomicBool>,
+    /// Alive while the last read of [`Self::read_in_time`] hangs.
+    late_read: Weak<()>,
 }
 
 impl SavedLists {
@@ -45,6 +47,7 @@ impl SavedLists {
             folder: folder.into(),
             failures: Arc::new(FailureLog::new(&MESSAGES)),
             is_damage_logged: Arc::default(),
+            late_read: Weak::new(),
         }
     }
 
@@ -64,12 +67,21 @@ impl SavedLists {
 
     /// Works like [`Self::read`], but gives up on a disk that hangs, so that the server is asked.
     /// The copy needs no protection, because only a newer valid list replaces it.
-    pub fn read_in_time(&self, source: &Arc<TargetSource>, list: &Path) -> Option<Listing> {
+    pub fn read_in_time(&mut self, source: &Arc<TargetSource>, list: &Path) -> Option<Listing> {
+        // Otherwise each retry of a failed list would leave another thread behind.
+        if self.late_read.strong_count() > 0 {
+            return None;
+        }
         let (saved, source, list) = (self.clone(), source.clone(), list.to_owned());
         let (detector, (done, result)) = (HangDetector::default(), mpsc::channel());
-        let read = move || drop(done.send(saved.read(&source, &list)));
+        let running = Arc::new(());
+        let this_read = Arc::downgrade(&running);
+        let read = move || drop((done.send(saved.read(&source, &list)), running));
         threads::spawn("saved-lists", detector.observe(read)).ok()?;
-        detector.receive(&result, DISK_TIMEOUT)?
+        detector.receive(&result, DISK_TIMEOUT).unwrap_or_else(|| {
+            self.late_read = this_read;
+            None
+        })
     }
 
     /// Saves the text of a valid list.

@@ -170,6 +170,10 @@ impl Reader {
         let new = self.read_files(wanted, &files, all);
         self.is_complete |= self.known.values().all(|file| file.listing.is_some());
         self.deliver();
+        // Nothing needs saving yet, and a disk that hangs would prevent the next download.
+        if !self.is_complete && wanted.is_remote() {
+            return;
+        }
         // Targets do not wait for the disk.
         self.report_emptied(wanted);
         self.saved.keep(wanted, &files);
@@ -260,7 +264,7 @@ impl Reader {
             }
             let error = listing.as_ref().err().cloned();
             if listing.is_err() && known.listing.is_none() {
-                known.listing = self.saved.read(wanted, file).map(Arc::new);
+                known.listing = self.saved.read_in_time(wanted, file).map(Arc::new);
             }
             let is_new = known.take(listing);
             if let Some(Listing { skipped, .. }) = known.listing.as_deref() {
