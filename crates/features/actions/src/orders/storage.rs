@@ -283,7 +283,7 @@ pub(crate) fn warn_of_removed(folder: &Path, rules: &[Arc<ActionRule>]) {
         tracing::warn!(
             rule = name,
             "action {name} was removed while the monitor was stopped, which could not end what it did for {}. Add it again, \
-             reload, remove it and reload; or undo it yourself and delete {}",
+             reload, remove it and reload; or undo it yourself, delete {} and restart the monitor",
             targets(&orders),
             file(&folder, &name).display()
         );
