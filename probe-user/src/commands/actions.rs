@@ -21,7 +21,7 @@ use heartprobe_os::{
     stdout,
 };
 use heartprobe_storage::DEFAULT_FOLDER;
-use heartprobe_verdicts::verdict::State;
+use heartprobe_verdicts::{cause::CauseFacts, verdict::State};
 
 use super::api::DEFAULT_URL;
 
@@ -268,7 +268,7 @@ impl TestArgs {
         };
         let mut event = ActionEvent::new(&rule.name, action, &subject, SystemTime::now());
         (event.from, event.to) = (Some(from), to);
-        "a test".clone_into(&mut event.cause);
+        event.set_cause(CauseFacts::of_text("a test"));
         event = event.about(fleet, target);
         // The monitor knows it already.
         let resolve = |name: &str| (name, 0).to_socket_addrs().ok()?.next();

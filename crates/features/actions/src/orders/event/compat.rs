@@ -93,4 +93,9 @@ mod tests {
         let reason = "a new disk (the second)";
         assert_eq!(read_cause(reason), CauseFacts::of_text(reason));
     }
+
+    #[test]
+    fn cause_that_is_only_a_text_is_written_once() {
+        assert_eq!(both_wordings(&CauseFacts::of_text("a test")), "a test");
+    }
 }
