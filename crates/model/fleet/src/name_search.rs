@@ -27,32 +27,12 @@ impl Fleet {
     /// Returns the targets that a user means by `name`: those with that name in any group, or else
     /// the one written as `GROUP/TARGET`.
     pub fn named(&self, name: &str) -> Vec<TargetIndex> {
-        let NameIndex {
-            asked_groups,
-            groups,
-        } = &self.index.names;
-        if self.groups.len() <= FEW_GROUPS || asked_groups.load(Relaxed) <= self.targets.len() {
-            asked_groups.fetch_add(self.groups.len(), Relaxed);
-            return self.named_among(name, self.groups.iter());
-        }
-        let index = groups.get_or_init(|| {
-            let targets = self.targets.iter().flatten();
-            Numbers::new(
-                targets.map(|target| (target.label().with_text(key), self.class_of(target).group)),
-            )
-        });
-        let mut groups: Vec<_> = index.get(key(name)).collect();
-        groups.dedup();
-        asked_groups.fetch_add(groups.len(), Relaxed);
-        self.named_among(
-            name,
-            groups.iter().map(|&group| &self.groups[group as usize]),
-        )
+        self.named_among(name, self.candidates(name)).collect()
     }
 
     /// Returns whether `name` alone could mean a target outside `group`.
     pub fn is_ambiguous(&self, group: &str, name: &str) -> bool {
-        let namesakes = self.named(name).into_iter();
+        let namesakes = self.named_among(name, self.candidates(name));
         let mut namesakes = namesakes.filter_map(|index| self.target(index));
         namesakes.any(|target| *self.group_of(target).name != *group)
     }
@@ -63,12 +43,45 @@ impl Fleet {
         ShownTarget { id, ambiguous }
     }
 
+    /// Returns the groups that can have a target of this name. Only those that the caller takes
+    /// count as asked.
+    fn candidates(&self, name: &str) -> impl Iterator<Item = &Group> {
+        let NameIndex {
+            asked_groups,
+            groups,
+        } = &self.index.names;
+        let is_indexed =
+            self.groups.len() > FEW_GROUPS && asked_groups.load(Relaxed) > self.targets.len();
+        let indexed = is_indexed.then(|| {
+            let index = groups.get_or_init(|| {
+                let targets = self.targets.iter().flatten();
+                Numbers::new(
+                    targets
+                        .map(|target| (target.label().with_text(key), self.class_of(target).group)),
+                )
+            });
+            let mut previous = None;
+            index
+                .get(key(name))
+                .filter(move |&group| previous.replace(group) != Some(group))
+                .map(|group| &self.groups[group as usize])
+        });
+        let all = (!is_indexed).then(|| self.groups.iter());
+        let candidates = all
+            .into_iter()
+            .flatten()
+            .chain(indexed.into_iter().flatten());
+        candidates.inspect(|_| {
+            asked_groups.fetch_add(1, Relaxed);
+        })
+    }
+
     /// Works like [`Self::named`], if only the `candidates` can have a target of that name.
     fn named_among<'a>(
         &self,
         name: &str,
         candidates: impl Iterator<Item = &'a Group>,
-    ) -> Vec<TargetIndex> {
+    ) -> impl Iterator<Item = TargetIndex> {
         let exists = |group: &&Group| !group.gone;
         let find = |group: &Group, target: &str| {
             self.find_written(&TargetId {
@@ -76,19 +89,19 @@ impl Fleet {
                 target: target.into(),
             })
         };
-        let called_so: Vec<_> = candidates
+        let mut called_so = candidates
             .filter(exists)
-            .filter_map(|group| find(group, name))
-            .collect();
-        if !called_so.is_empty() || !name.contains('/') {
-            return called_so;
+            .filter_map(move |group| find(group, name))
+            .peekable();
+        if called_so.peek().is_some() || !name.contains('/') {
+            return called_so.chain(None);
         }
         let in_group = |group: &Group| {
             let target = name.strip_prefix(&*group.name)?.strip_prefix('/')?;
             find(group, target)
         };
         let mut groups = self.groups.iter().filter(exists);
-        groups.find_map(in_group).into_iter().collect()
+        called_so.chain(groups.find_map(in_group))
     }
 }
 
@@ -104,8 +117,8 @@ mod tests {
     use super::*;
     use crate::{Class, Name, Origin, Target};
 
-    #[test]
-    fn index_finds_the_same_targets_and_asks_few_groups() {
+    /// Returns 100 groups, whose targets `name_of` names by a role and the group's number.
+    fn fleet(name_of: impl Fn(&str, u8) -> String) -> Fleet {
         let mut fleet = Fleet::default();
         for group in 0..100_u8 {
             fleet.groups.push(Group::named(&format!("g{group}")));
@@ -115,7 +128,7 @@ mod tests {
             });
             for (last, name) in (1..).zip(["tor", "gw", "gw"]) {
                 fleet.targets.push(Some(Target {
-                    name: Name::Given(format!("{name}-{}", group / 2).into()),
+                    name: Name::Given(name_of(name, group).into()),
                     address: Some(([10, 0, group, last], 4862).into()),
                     class: ClassIndex(group.into()),
                     origin: Origin::Listed,
@@ -124,6 +137,23 @@ mod tests {
             }
         }
         fleet.rename_namesakes();
+        fleet
+    }
+
+    #[test]
+    fn search_for_a_namesake_stops_at_the_first() {
+        let fleet = fleet(|role, _| role.to_owned());
+        // The later searches use the index.
+        for _ in 0..1_000 {
+            assert!(fleet.is_ambiguous("g0", "tor"));
+        }
+        assert_eq!(fleet.index.names.asked_groups.load(Relaxed), 2_000);
+        assert!(fleet.index.names.groups.get().is_some());
+    }
+
+    #[test]
+    fn index_finds_the_same_targets_and_asks_few_groups() {
+        let fleet = fleet(|role, group| format!("{role}-{}", group / 2));
         let names = [
             ("tor-1", 2),
             ("gw-1", 2),
@@ -134,7 +164,7 @@ mod tests {
         ];
         for (name, count) in names.repeat(20) {
             let found = fleet.named(name);
-            let expected = fleet.named_among(name, fleet.groups.iter());
+            let expected: Vec<_> = fleet.named_among(name, fleet.groups.iter()).collect();
             assert_eq!((found.len(), found), (count, expected), "{name}");
         }
         assert!(fleet.is_ambiguous("g2", "tor-1") && !fleet.is_ambiguous("g2", "gw-1@10.0.2.3"));
