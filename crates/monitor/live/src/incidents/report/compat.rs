@@ -17,7 +17,9 @@ impl<'de> Deserialize<'de> for IncidentReport {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         let mut report = Self::deserialize(from)?;
         if report.subject.is_empty() {
-            report.subject = text::subject(&report.scope, report.facts.ambiguous);
+            // Such a monitor does not say whether the name is unique.
+            let may_be_ambiguous = report.facts.ambiguous || report.facts.are_missing;
+            report.subject = text::subject(&report.scope, may_be_ambiguous);
         }
         if report.facts.are_missing {
             let is_of_group = report.kind == IncidentKind::Down && report.is_without_hosts();
@@ -32,5 +34,22 @@ impl<'de> Deserialize<'de> for IncidentReport {
             report.times = compat::times(report.kind, &report.summary, known);
         }
         Ok(report)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::incident;
+
+    #[test]
+    fn subject_keeps_the_group_if_the_monitor_sends_no_facts() {
+        let mut sent = serde_json::to_value(IncidentReport::from(&incident("a"))).unwrap();
+        sent["scope"] = "target=staging/sql-1".into();
+        let fields = sent.as_object_mut().unwrap();
+        fields.remove("subject");
+        fields.remove("facts");
+        let report: IncidentReport = serde_json::from_value(sent).unwrap();
+        assert_eq!(report.subject, "staging/sql-1");
     }
 }
