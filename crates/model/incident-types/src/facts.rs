@@ -4,7 +4,7 @@ use heartprobe_verdicts::cause::CauseKind;
 use jiff::{Timestamp, tz::TimeZone};
 use serde::{Deserialize, Serialize};
 
-use crate::compat::release::or_default;
+use crate::unknown_variant::or_default;
 
 /// The facts behind the cause of an incident. Each field needs a default.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

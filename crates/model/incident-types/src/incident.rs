@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     CrashLoop, IncidentFacts, IncidentKind, IncidentScope, LabelValues, Lack, Measurement, Rule,
-    Severity, Timing, WrittenTime, compat::release::or_default,
+    Severity, Timing, WrittenTime, unknown_variant::or_default,
 };
 
 /// How many members an incident names.

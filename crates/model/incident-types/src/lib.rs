@@ -32,6 +32,7 @@ mod settings;
 pub mod shared;
 pub mod text;
 mod timing;
+mod unknown_variant;
 mod view;
 
 pub use self::{

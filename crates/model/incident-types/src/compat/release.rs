@@ -4,7 +4,7 @@
 //! They are therefore not given an incident that they would have to continue, and get it as a
 //! job's incident where they only display it.
 
-use serde::{Deserialize, Deserializer, Serialize, de::IgnoredAny};
+use serde::{Deserialize, Serialize};
 
 use crate::{Headline, IncidentKind, IncidentScope};
 
@@ -67,22 +67,4 @@ impl Headline {
             self.kind = IncidentKind::Job;
         }
     }
-}
-
-/// Reads a value, or returns the default for a variant that a later release has added.
-pub(crate) fn or_default<'de, D, T>(from: D) -> Result<T, D::Error>
-where
-    D: Deserializer<'de>,
-    T: Deserialize<'de> + Default,
-{
-    #[derive(Deserialize)]
-    #[serde(untagged)]
-    enum Value<T> {
-        Known(T),
-        Unknown(IgnoredAny),
-    }
-    Ok(match Value::deserialize(from)? {
-        Value::Known(value) => value,
-        Value::Unknown(IgnoredAny) => T::default(),
-    })
 }
