@@ -1,6 +1,9 @@
 //! What the archive does for release 0.3.0, whose monitors may share the database.
 //!
 //! That release leaves two columns null: `identity` of a cluster, and `recorded_ms` of the sums.
+//!
+//! Only under that release could two clusters share a name. The stored outages of a cluster can
+//! therefore be those of hosts that it has never watched, and an upload must not delete them.
 
 use heartprobe_incident_types::{Incident, Release};
 use heartprobe_live::incidents::report::IncidentReport;

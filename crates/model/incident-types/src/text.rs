@@ -420,14 +420,14 @@ fn diagnosis(incident: &Incident) -> Option<&'static str> {
 }
 
 /// Returns what became of the members that did not recover, and the diagnosis. The label `note`
-/// never changes its words.
+/// never changes its words, because released programs read them.
 fn afterword(incident: &Incident, is_for_note: bool) -> Vec<String> {
     let withdrawn = (incident.withdrawn > 0).then(|| {
         if incident.headline.short_group().is_some() {
             return "the group has not recovered, but is in maintenance or no longer needed"
                 .to_owned();
         }
-        // `compat::withdrawn` reads these words, so they must not change.
+        // Released programs read these words, as `compat::withdrawn` does, so they must not change.
         let count = number(incident.withdrawn);
         format!("{count} not recovered, but in maintenance or removed")
     });

@@ -213,7 +213,7 @@ async fn write(
     let overview = live.overview();
     for ((id, host), mut stored) in hosts.iter().zip(stored) {
         let index = overview.fleet.find(id);
-        // This monitor may never have watched the host, because two clusters may have shared a name.
+        // This monitor may never have watched the host, if clusters shared a name: see `compat`.
         if index.is_none() && host.outages.is_empty() {
             stored.retain(|outage| outage.ended.is_none());
         }
