@@ -184,7 +184,7 @@ fn worst_pairs(pairs: &[HostPair]) -> String {
             None => String::new(),
         };
         let [from, to] =
-            [&pair.from, &pair.to].map(|host| format!("{}/{}", host.group, host.target));
+            [&pair.from, &pair.to].map(|host| format!("{}/{}", host.id.group, host.id.target));
         [from, to, percent(pair.loss), note]
     }));
     format!(

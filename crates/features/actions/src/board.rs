@@ -66,8 +66,13 @@ impl Extension for ActionHooks {
         self.0.alert_note(incident, all)
     }
 
-    fn timeline(&self, incident: &Incident, all: &IncidentBoard) -> Vec<IncidentAction> {
-        self.0.timeline(incident, &all.current())
+    fn timeline(
+        &self,
+        incident: &Incident,
+        all: &IncidentBoard,
+        fleet: &Fleet,
+    ) -> Vec<IncidentAction> {
+        self.0.timeline(incident, &all.current(), fleet)
     }
 
     fn effects_on(

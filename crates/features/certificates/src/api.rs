@@ -8,7 +8,7 @@ use axum::{
     response::Response,
     routing::get,
 };
-use heartprobe_fleet::TargetId;
+use heartprobe_fleet::ShownTarget;
 use heartprobe_live::{incidents::report::rfc3339, snapshot::Live};
 use heartprobe_os::clock;
 use heartprobe_web::{
@@ -54,7 +54,7 @@ struct CertificateReport<'a> {
     days_left: u64,
     state: &'static str,
     target_count: usize,
-    targets: Vec<TargetId>,
+    targets: Vec<ShownTarget>,
 }
 
 pub fn router(board: Arc<CertificateBoard>, live: Arc<Live>) -> Router<Arc<WebState>> {
@@ -93,7 +93,7 @@ async fn list_certificates(
             days_left: certificate.expiry.saturating_sub(time / 1_000) / 86_400,
             state: settings.urgency(certificate, time).name(),
             target_count: served.target_count(),
-            targets,
+            targets: targets.into_iter().map(|id| fleet.shown(id)).collect(),
         }
     });
     answer(&CertificatePage {

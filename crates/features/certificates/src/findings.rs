@@ -73,13 +73,22 @@ fn finding(
         certificate.subject,
         certificate.fingerprint >> 32
     );
+    // Only people get the group, because silences match the label `cause`.
+    let summary = sentence(served, urgency, &named, |target| target.label().to_string());
+    let explanation = sentence(served, urgency, &named, |target| {
+        fleet.shown(fleet.id_of(target)).to_string()
+    });
+    let facts = IncidentFacts {
+        explanation: (explanation != summary).then_some(explanation),
+        ..IncidentFacts::with_time(expiry(served))
+    };
     Finding {
         kind,
         name: id.clone(),
         id,
         hosts: 1,
         fault: "expires",
-        summary: summary(served, urgency, &named),
+        summary,
         since: time,
         severity: limits.max().map_or(severity, |limit| limit.min(severity)),
         labels: shared_labels(fleet, &named),
@@ -89,7 +98,7 @@ fn finding(
                 .iter()
                 .all(|&target| view.condition(target) == HostCondition::Maintenance),
         targets,
-        facts: IncidentFacts::with_time(expiry(served)),
+        facts,
     }
 }
 
@@ -98,14 +107,19 @@ fn expiry(served: &ServedCertificate) -> WrittenTime {
 }
 
 /// Returns `certificate shop.example.org, issued by R11, expires 2027-01-31 12:00 UTC, on web-1 and 199 more`.
-fn summary(served: &ServedCertificate, urgency: Urgency, targets: &[&Target]) -> String {
+fn sentence(
+    served: &ServedCertificate,
+    urgency: Urgency,
+    targets: &[&Target],
+    name_of: impl Fn(&Target) -> String,
+) -> String {
     let certificate = &served.certificate;
     let place = match targets {
         [] => String::new(),
-        [only] => format!(", on {}", only.label()),
+        [only] => format!(", on {}", name_of(only)),
         [first, others @ ..] => format!(
             ", on {} and {} more",
-            first.label(),
+            name_of(first),
             number(others.len() as u32)
         ),
     };

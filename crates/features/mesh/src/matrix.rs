@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use heartprobe_fleet::TargetId;
+use heartprobe_fleet::ShownTarget;
 use heartprobe_incident_types::MeshScope;
 use heartprobe_mesh_agent::PERIOD;
 use probe_common::index::TargetIndex;
@@ -76,9 +76,9 @@ pub struct MatrixCell {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct HostPair {
     /// The host that pings.
-    pub from: TargetId,
+    pub from: ShownTarget,
     /// Its peer.
-    pub to: TargetId,
+    pub to: ShownTarget,
     /// The fraction of lost pings.
     pub loss: f32,
     /// Whether no ping is answered now.
@@ -310,7 +310,10 @@ impl Mesh {
             .filter(|(loss, _, link)| *loss > 0.0 || link.is_slow(*round))
             .collect();
         links.sort_unstable_by(|a, b| b.0.total_cmp(&a.0).then(a.1.cmp(&b.1)));
-        let id = |host| Some(self.fleet.id_of(self.fleet.target(TargetIndex(host))?));
+        let id = |host| {
+            let target = self.fleet.target(TargetIndex(host))?;
+            Some(self.fleet.shown(self.fleet.id_of(target)))
+        };
         let pairs = links.into_iter().filter_map(|(loss, [from, to], link)| {
             Some(HostPair {
                 from: id(from)?,

@@ -64,7 +64,12 @@ pub trait Extension: Debug + Send + Sync {
     }
 
     /// Returns its rows of an incident's timeline, oldest first.
-    fn timeline(&self, _incident: &Incident, _all: &IncidentBoard) -> Vec<IncidentAction> {
+    fn timeline(
+        &self,
+        _incident: &Incident,
+        _all: &IncidentBoard,
+        _fleet: &Fleet,
+    ) -> Vec<IncidentAction> {
         Vec::new()
     }
 

@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use heartprobe_fleet::{Fleet, Name, Target, TargetId};
+use heartprobe_fleet::{Class, Fleet, Group, Name, Target, TargetId};
 use heartprobe_incidents::{Incident, IncidentKind, IncidentScope, Rule};
 use heartprobe_live::{
     action_reports::{
@@ -158,9 +158,17 @@ fn incident_has_only_the_actions_of_its_time_and_its_service() {
     let board = board(&[(1, AgentRestart, Started), (100, Command, Started)]);
     let mut incident = outage_of(&["a"]);
     incident.headline.ended = Some(SINCE + 50_000);
-    assert_eq!(board.timeline(&incident, &Incidents::default()).len(), 1);
+    assert_eq!(
+        board
+            .timeline(&incident, &Incidents::default(), &Fleet::default())
+            .len(),
+        1
+    );
     incident.headline.service = Some("logs".into());
-    assert_eq!(board.timeline(&incident, &Incidents::default()), []);
+    assert_eq!(
+        board.timeline(&incident, &Incidents::default(), &Fleet::default()),
+        []
+    );
 }
 
 #[test]
@@ -286,7 +294,9 @@ fn hosts_of_a_large_incident_are_counted_and_share_rows() {
         tried(&board, &incident),
         "5 hosts drained; rule restart ran 3 times on 1 host, last at 04:27:42"
     );
-    let rows = board.timeline(&incident, &Incidents::default()).into_iter();
+    let rows = board
+        .timeline(&incident, &Incidents::default(), &Fleet::default())
+        .into_iter();
     assert_eq!(
         rows.map(|row| row.text).collect::<Vec<_>>(),
         [
@@ -298,6 +308,31 @@ fn hosts_of_a_large_incident_are_counted_and_share_rows() {
     );
     incident.keys = Arc::default();
     assert!(tried(&board, &incident).starts_with("at least 2 hosts drained"));
+}
+
+#[test]
+fn timeline_names_the_group_of_an_ambiguous_host() {
+    let board = board(&[(1, Drain, Started)]);
+    board.log.add(record("b", 2, Drain, Started));
+    let fleet = Fleet {
+        groups: vec![Group::named("staging")],
+        classes: vec![Class::default()],
+        targets: vec![Some(Target {
+            name: Name::Given("a".into()),
+            ..Target::default()
+        })]
+        .into(),
+        ..Fleet::default()
+    };
+    let incident = Incident {
+        peak: 2,
+        ..outage_of(&["a", "b"])
+    };
+    let rows = board.timeline(&incident, &Incidents::default(), &fleet);
+    assert_eq!(
+        rows.iter().map(|row| &row.text).collect::<Vec<_>>(),
+        ["web/a: drained by rule drain", "b: drained by rule drain"]
+    );
 }
 
 #[test]

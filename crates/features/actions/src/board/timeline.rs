@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use heartprobe_fleet::TargetId;
+use heartprobe_fleet::{Fleet, TargetId};
 use heartprobe_incidents::{Incident, text::names};
 use heartprobe_live::{
     action_reports::IncidentAction,
@@ -34,12 +34,13 @@ impl TimelineRow<'_> {
             && first.target != record.target
     }
 
-    fn describe(mut self, incident: &Incident) -> IncidentAction {
+    fn describe(mut self, incident: &Incident, fleet: &Fleet) -> IncidentAction {
         let first = self.first;
         self.hosts.sort_unstable();
         self.hosts.dedup();
         self.hosts.retain(|_| !first.is_about_incident());
-        let hosts = names(self.hosts.iter().map(|id| id.target.to_string()), NAMED);
+        let shown = self.hosts.iter().map(|&id| fleet.shown(id.clone()));
+        let hosts = names(shown.map(|host| host.to_string()), NAMED);
         let service = first.service.as_ref();
         let service =
             service.filter(|&service| incident.headline.service.as_ref() != Some(service));
@@ -62,7 +63,12 @@ impl TimelineRow<'_> {
 
 impl ActionBoard {
     /// Returns the actions in the timeline of an incident, oldest first.
-    pub fn timeline(&self, incident: &Incident, others: &Incidents) -> Vec<IncidentAction> {
+    pub fn timeline(
+        &self,
+        incident: &Incident,
+        others: &Incidents,
+        fleet: &Fleet,
+    ) -> Vec<IncidentAction> {
         let headline = &incident.headline;
         let mut records = self.log.of_target(&TargetId {
             group: "".into(),
@@ -87,6 +93,6 @@ impl ActionBoard {
             }
         }
         let newest = rows.drain(rows.len().saturating_sub(MAX_ROWS)..);
-        newest.map(|row| row.describe(incident)).collect()
+        newest.map(|row| row.describe(incident, fleet)).collect()
     }
 }

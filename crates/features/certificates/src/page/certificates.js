@@ -4,7 +4,7 @@ import { addressOf } from './address.js';
 import { ask } from './api.js';
 import { stateMark } from './states.js';
 import { table } from './table.js';
-import { element, number, showParts } from './text.js';
+import { element, hostName, number, showParts } from './text.js';
 
 /** The state of a host whose colour each state has. */
 const COLOURS = { valid: 'up', warning: 'overloaded', critical: 'dead', expired: 'dead' };
@@ -68,7 +68,7 @@ function expiry({ expires, days_left: days, state }) {
  * @returns {HTMLElement}
  */
 function targetLinks({ targets, target_count: count }) {
-    const links = targets.slice(0, NAMED).map((id) => element('a', { href: addressOf(id) }, id.target));
+    const links = targets.slice(0, NAMED).map((id) => element('a', { href: addressOf(id) }, hostName(id)));
     const more = count > links.length ? ` and ${number(count - links.length)} more` : null;
     return element('span', {}, ...links.flatMap((link) => [', ', link]).slice(1), more);
 }

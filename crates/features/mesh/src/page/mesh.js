@@ -4,7 +4,7 @@ import { addressOf } from './address.js';
 import { ask } from './api.js';
 import { delay, matrixOf, percent } from './matrix.js';
 import { table } from './table.js';
-import { element, number, showParts } from './text.js';
+import { element, hostName, number, showParts } from './text.js';
 import { summaryIn } from './time-zone.js';
 
 /** How many paths and pairs of hosts are listed. */
@@ -98,6 +98,6 @@ function pathRow({ rows, columns }, cell, { by }) {
  * @returns {(string | HTMLElement)[]}
  */
 function pairRow({ from, to, loss, bad_port: hasBadPort, slow_seconds: slow }) {
-    const link = (host) => element('a', { href: addressOf(host) }, host.target);
+    const link = (host) => element('a', { href: addressOf(host) }, hostName(host));
     return [link(from), link(to), percent(loss), slow ? `slow: ${delay(slow)}` : hasBadPort ? 'only from some source ports' : ''];
 }

@@ -403,7 +403,7 @@ fn matrix_leads_from_sites_to_pairs_of_hosts() {
             && hosts
                 .pairs
                 .iter()
-                .all(|pair| pair.cut && pair.from.target.starts_with("h10")),
+                .all(|pair| pair.cut && pair.from.id.target.starts_with("h10")),
         "{hosts:?}"
     );
     let error = world.mesh.matrix("rack=r99", "").unwrap_err().to_string();

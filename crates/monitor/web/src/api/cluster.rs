@@ -77,6 +77,9 @@ pub struct TargetReport {
     /// The target.
     #[serde(flatten)]
     pub id: TargetId,
+    /// Whether another group has a target of this name.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ambiguous: bool,
     /// The verdict.
     pub state: String,
     /// Since when it holds.
@@ -156,6 +159,7 @@ async fn get_votes(
                 cause: reading.cause.to_string(),
                 maintenance: reading.maintenance.map(|window| window.reason.clone()),
                 votes: Vec::new(),
+                ambiguous: overview.fleet.is_ambiguous(&id.group, &id.target),
                 id,
             });
         }

@@ -367,7 +367,7 @@ async fn get_incident(
         first_step: is_lasting.then(|| first_step::choose(&incident, dead_parent, shown)),
         report: live.incident_report(&incident),
         actions: (live.extensions.all().iter())
-            .flat_map(|one| one.timeline(&incident, &live.incidents))
+            .flat_map(|one| one.timeline(&incident, &live.incidents, &overview.fleet))
             .collect(),
         members,
         timeline: timeline.collect(),

@@ -5,7 +5,7 @@ import { ask } from './api.js';
 import { UNFIT_REASONS } from './banners.js';
 import { NOT_UP, stateMark } from './states.js';
 import { table } from './table.js';
-import { element, number, showParts } from './text.js';
+import { element, hostName, number, showParts } from './text.js';
 
 /** For how many hosts the votes are asked. */
 const LISTED = 10;
@@ -63,9 +63,9 @@ function row({ name, address, live, heard, indirect, fit, unfit_reasons: reasons
 }
 
 function votes(hosts, members) {
-    const rows = hosts.map(({ group, target, state, votes }) => {
+    const rows = hosts.map(({ group, target, ambiguous, state, votes }) => {
         const vote = ({ name }) => votes.find(({ monitor }) => monitor === name)?.state;
-        const name = element('a', { href: addressOf({ group, target }) }, target);
+        const name = element('a', { href: addressOf({ group, target }) }, hostName({ group, target, ambiguous }));
         return [name, stateMark(state), ...members.map((member) => (vote(member) ? stateMark(vote(member)) : 'cannot tell'))];
     });
     return table('What each monitor says of hosts that are not up', ['Host', 'Verdict', ...members.map(({ name }) => name)], rows);

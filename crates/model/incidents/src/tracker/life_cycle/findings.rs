@@ -171,7 +171,8 @@ fn describe(open: &mut OpenIncident, failing: &Failing<'_>, fleet: &Fleet) {
         [] => return,
         [finding, ..] if !open.headline().scope.has_waves() => {
             note_targets(open, finding, fleet);
-            finding.summary.clone()
+            let explanation = finding.facts.explanation.as_ref();
+            explanation.unwrap_or(&finding.summary).clone()
         }
         _ => sentence(&findings, open.incident.peak),
     };

@@ -325,6 +325,7 @@ fn describe(path: &BrokenPath, step: &Step<'_>) -> Option<Incident> {
         .map(|(name, value)| (name.to_owned(), value.to_owned()))
         .collect();
     if let MeshScope::Host(id) = &path.scope {
+        headline.facts.ambiguous = fleet.is_ambiguous(&id.group, &id.target);
         headline
             .labels
             .insert("target".to_owned(), id.target.to_string());
