@@ -2,7 +2,8 @@
 
 /// The version and the commit of each release whose alert rules must keep working, newest first.
 /// The test of upgrades runs the programs of the first.
-pub const RELEASES: [(&str, &str); 6] = [
+pub const RELEASES: [(&str, &str); 7] = [
+    ("0.9.0", "ad68c7ef2e2cf64764e26f7b90e031f9e2f3d3dc"),
     ("0.8.0", "013ae2011f996ba9d06b4f97b78627796642b970"),
     ("0.7.0", "520dc0f01fda13c099ca087329a4df33dd86e367"),
     ("0.6.0", "b2a52771736df1c78173dd69d2c80749bc19ae5a"),
