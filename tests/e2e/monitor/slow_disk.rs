@@ -321,7 +321,8 @@ fn rules_continue_when_the_disk_answers_after_pages_have_stopped_waiting() {
         let is_call = |line: &str| line.contains("action hook") && line.contains(LATER);
         daemon.log().lines().any(is_call)
     };
-    assert!(!eventually(Duration::from_secs(3), has_called_hook));
+    // A rule on verdicts first waits for fresh pings.
+    assert!(!eventually(Duration::from_secs(20), has_called_hook));
     slow.answer();
     site.until(&daemon, "the webhook", has_called_hook);
     site.until(&daemon, "the next action", || {
