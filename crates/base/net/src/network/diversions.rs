@@ -188,7 +188,7 @@ impl Rule {
     fn restrict(&mut self, selector: &RuleAttribute, header: &RuleHeader) {
         match selector {
             RuleAttribute::Source(address) => {
-                self.source = IpNet::new(*address, header.src_len).ok()
+                self.source = IpNet::new(*address, header.src_len).ok();
             }
             RuleAttribute::Destination(address) => {
                 let prefix = IpNet::new(*address, header.dst_len);

@@ -43,16 +43,19 @@ pub(super) fn has_link(context: &Context, service: ServiceIndex, known: &Service
     known.arrival.is_some() || last_beat(context, service).0.is_known()
 }
 
-/// Returns the link of the beats that `receiver` gets. eBPF sees only the parent of a VLAN, and the
-/// socket the VLAN itself.
-fn beat_link(
+/// Returns the VLAN of the beats that `receiver` gets. eBPF sees only the VLAN's parent, so the
+/// last beat at the socket tells, or else the route.
+fn vlan_of_beats(
     outages: &LocalOutages,
     known: &ServiceSession,
+    host: &HostPath,
     receiver: InterfaceIndex,
-) -> InterfaceIndex {
-    let at_socket = known.arrival.map(|arrival| arrival.interface);
-    let is_on_receiver = |&link: &_| link == receiver || outages.is_on(link, receiver);
-    at_socket.filter(is_on_receiver).unwrap_or(receiver)
+) -> Option<InterfaceIndex> {
+    let is_vlan = |&link: &_| outages.is_on(link, receiver) && !outages.is_on(receiver, link);
+    match known.arrival {
+        Some(arrival) => Some(arrival.interface).filter(is_vlan),
+        None => host.interfaces().into_iter().find(is_vlan),
+    }
 }
 
 /// Returns whether the pongs of a host use a link.
@@ -76,10 +79,14 @@ impl Heartbeats {
         let (receiver, own_beat) = last_beat(context, service);
         let of_host =
             |heard| self.host_status(outages, known, &HostPath { heard, ..host }, receiver);
-        let of_host =
-            of_host(own_beat).or_else(|_| of_host(self.host_heard(context, target, true)));
-        let expected = Some(receiver).filter(|index| index.is_known());
-        let lossless = outages.lossless_since([expected.unwrap_or(host.receiver())], &host);
+        let of_host = of_host(own_beat).or_else(|_| {
+            let [pong, beat] = self.host_heard(context, target);
+            of_host(pong.max(beat))
+        });
+        // Without a current link of its own, its next beat is expected where the pongs arrive.
+        let is_unclear = !receiver.is_known() || known.is_vouched_for;
+        let expected = is_unclear.then(|| host.receiver());
+        let lossless = outages.lossless_since(expected.into_iter().chain([receiver]), &host);
         let lossless = lossless.map_err(|interface| interface.index);
         let of_beats = self.beat_link_status(context, service, newest, &host, now)?;
         Some(of_beats.and_then(|since| Ok(since.max(of_host?).max(lossless?))))
@@ -96,16 +103,19 @@ impl Heartbeats {
     ) -> Option<LinkStatus> {
         let (known, outages) = (self.get_mut(service)?, &context.outages);
         let (receiver, own_beat) = last_beat(context, service);
-        let link = beat_link(outages, known, receiver);
+        let vlan = vlan_of_beats(outages, known, host, receiver);
+        let link = vlan.unwrap_or(receiver);
         let status = |heard| {
             let path = HostPath {
                 heard,
                 ..HostPath::default()
             };
-            let since = outages.works_since([link, receiver], &path);
+            let since = outages.works_since([link], &path);
             since.map_err(|interface| interface.index)
         };
-        let by_own_beat = status(own_beat);
+        // eBPF receives on for a while after a VLAN has failed, until the sender's router notices.
+        let proof = |beat| Some(beat).filter(|_| vlan.is_none()).unwrap_or_default();
+        let by_own_beat = status(proof(own_beat));
         // Compare the links only while both are in use: a failure may have changed the route since.
         let is_current = now.since(own_beat) < known.policy_limits(newest.session).interval;
         if by_own_beat.is_ok() && is_current && !host.is_rerouted() {
@@ -119,8 +129,9 @@ impl Heartbeats {
         if by_own_beat.is_ok() {
             return Some(by_own_beat);
         }
-        let (target, by_pongs) = (known.target, known.shares_link);
-        let heard = self.host_heard(context, target, by_pongs);
+        let (target, shares_link) = (known.target, known.shares_link);
+        let [pong, beat] = self.host_heard(context, target);
+        let heard = proof(beat).max(if shares_link { pong } else { Moment(0) });
         let (known, vouched) = (self.get_mut(service)?, status(heard));
         if vouched.is_ok() && !std::mem::replace(&mut known.is_vouched_for, true) {
             known.hidden = known.hidden.max(heard);
@@ -154,11 +165,11 @@ impl Heartbeats {
         Ok(since.max(routed.ok_or_else(InterfaceIndex::default)?))
     }
 
-    /// Returns when a beat last arrived from a host, or also when its last answered ping left.
-    fn host_heard(&self, context: &Context, target: TargetIndex, by_pongs: bool) -> Moment {
-        let host = self.hosts.get(target).filter(|_| by_pongs);
-        let beats = self.hosts.services(target);
-        let beats = beats.map(|service| last_beat(context, service).1);
-        beats.fold(host.map_or(Moment(0), |host| host.answered), Moment::max)
+    /// Returns when the last answered ping to a host left, and when its last beat arrived.
+    fn host_heard(&self, context: &Context, target: TargetIndex) -> [Moment; 2] {
+        let pong = self.hosts.get(target).map(|host| host.answered);
+        let services = self.hosts.services(target);
+        let beat = services.map(|service| last_beat(context, service).1).max();
+        [pong, beat].map(Option::unwrap_or_default)
     }
 }

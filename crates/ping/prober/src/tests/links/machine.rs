@@ -45,6 +45,8 @@ pub const STEP: u64 = 250 * MILLISECOND;
 
 const BEAT_INTERVAL: u64 = 5 * SECOND;
 
+const ARP_LIFETIME: u64 = 6 * SECOND;
+
 /// A lost ping has been judged after this time.
 const JUDGED: u64 = 2 * SECOND;
 
@@ -182,8 +184,13 @@ impl<'a> Machine<'a> {
         let mut interfaces = vec![interface(1, "lo")];
         for link in &self.plan.links {
             let (phase, number) = link.at(now);
+            interfaces.extend(link.parent.map(|parent| Interface {
+                has_xdp: link.has_ebpf,
+                ..interface(parent, "parent")
+            }));
             if phase.state != LinkState::Removed {
                 interfaces.push(Interface {
+                    parent: InterfaceIndex(link.parent.unwrap_or(phase.index)),
                     works: phase.state == LinkState::Up,
                     carrier_changes: number as u32,
                     has_xdp: link.has_ebpf,
@@ -291,20 +298,34 @@ impl Network<'_> {
         phase.state.carries().then_some(InterfaceIndex(phase.index))
     }
 
+    /// Returns the parent of a VLAN, if eBPF receives there.
+    fn ebpf_parent(&self, link: usize) -> Option<InterfaceIndex> {
+        let link = &self.plan.links[link];
+        link.parent.filter(|_| link.has_ebpf).map(InterfaceIndex)
+    }
+
     /// Brings a heartbeat to eBPF, or to the socket.
     fn deliver(&mut self, host: &Host, beat: Beat) {
         let link = self.plan.paths(host, self.now).beats;
-        let Some(interface) = self.carrier(link) else {
-            return;
-        };
+        // Frames reach the parent of a failed VLAN until the router's ARP entry expires.
+        let is_resolved = self
+            .plan
+            .state(link, self.now.saturating_sub(ARP_LIFETIME))
+            .carries();
+        let (carrier, parent) = (self.carrier(link), self.ebpf_parent(link));
+        let receiver = parent.filter(|_| is_resolved || carrier.is_some());
         let table = &self.observed.table;
         if self.plan.links[link].has_ebpf
+            && let Some(interface) = receiver.or(carrier)
             && let Some(&row) = self.directory.get(&beat.identity())
             && (!beat.is_for_daemon() || table.hosts()[row].ack_permit().is_some())
             && beat.apply(&table.rows()[row], self.now).is_ok()
         {
             return table.hosts()[row].set_interface(interface);
         }
+        let Some(interface) = carrier else {
+            return;
+        };
         let arrival = Arrival {
             source: (address(host), 5000).into(),
             interface,
@@ -335,7 +356,8 @@ impl Engine for Network<'_> {
                 Some(interface) => {
                     row.record(seq, 1_000, false, HEALTH_UNKNOWN, 7);
                     if !host.has_tcp_probe {
-                        table.hosts()[target].set_interface(interface);
+                        let parent = self.ebpf_parent(paths.replies);
+                        table.hosts()[target].set_interface(parent.unwrap_or(interface));
                     }
                 }
                 None => {}

@@ -47,6 +47,8 @@ impl std::fmt::Debug for Phase {
 pub struct Link {
     pub name: String,
     pub has_ebpf: bool,
+    /// The parent of a VLAN, on which eBPF receives. It always works.
+    pub parent: Option<u32>,
     pub phases: Vec<Phase>,
 }
 
@@ -159,9 +161,17 @@ impl Plan {
             .flat_map(|n| [0, 1, 2].map(|k| 64 * n + k))
             .collect();
         let links = 1 + draws.below(3) as usize;
-        let links: Vec<_> = (0..links)
+        let mut links: Vec<_> = (0..links)
             .map(|link| draw_link(link, &mut indexes, &mut draws))
             .collect();
+        if let [vlan] = &mut links[..]
+            && vlan
+                .phases
+                .iter()
+                .all(|phase| phase.state != LinkState::Dormant)
+        {
+            vlan.parent = Some(7);
+        }
         let hosts = (0..12).map(|number| Host::draw(number, links.len(), &mut draws));
         Self {
             seed,
@@ -251,6 +261,7 @@ fn draw_link(number: usize, indexes: &mut Vec<u32>, draws: &mut Draws) -> Link {
     }
     Link {
         name: format!("link{number}"),
+        parent: None,
         has_ebpf: draws.below(3) != 0,
         phases,
     }
