@@ -164,7 +164,7 @@ impl VerdictWatch {
         if wait.is_some() {
             warn_of_limit(rule, coverage, &decision, &mut self.full);
         }
-        self.limit_notes = limit_notes(rule, &decision);
+        self.limit_notes = limit_notes(rule, &decision, &self.fleet);
         self.effects = (!rule.dry_run).then(|| self.effects_of(rule, &decision).into());
         if wait.is_none() {
             self.full.clear();
@@ -293,7 +293,7 @@ fn warn_of_limit(
 }
 
 /// Returns a sentence for each limit that holds an action back.
-fn limit_notes(rule: &ActionRule, decision: &RuleDecision) -> Vec<String> {
+fn limit_notes(rule: &ActionRule, decision: &RuleDecision, fleet: &Fleet) -> Vec<String> {
     const MAX_NAMED: usize = 3;
     let (limits, name) = (rule.limits, &rule.name);
     let noun = if rule.is_about_services() {
@@ -311,7 +311,10 @@ fn limit_notes(rule: &ActionRule, decision: &RuleDecision) -> Vec<String> {
         let subjects = decision.held_back.iter();
         let subjects = subjects.filter(|(subject, limit)| is_meant(subject, *limit));
         let hosts: Vec<_> = subjects.map(|(subject, _)| subject.target()).collect();
-        text::names(hosts.iter().map(|id| id.target.to_string()), MAX_NAMED)
+        text::names(
+            hosts.iter().map(|&id| fleet.shown(id.clone()).to_string()),
+            MAX_NAMED,
+        )
     };
     let mut notes = Vec::new();
     let at_most = format!("its limit at_most of {}% is reached", limits.at_most);
