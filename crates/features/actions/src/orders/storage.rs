@@ -224,8 +224,11 @@ impl ActionStorage {
 fn list_files(folder: &Path) -> io::Result<Vec<fs::DirEntry>> {
     use io::ErrorKind::{NotADirectory, NotFound, PermissionDenied};
 
-    let Err(error) = fs::create_dir_all(folder) else {
-        return fs::read_dir(folder)?.collect();
+    let error = match fs::create_dir_all(folder).map(|()| fs::read_dir(folder)) {
+        // A wrong owner lasts, unlike the errors of a disk.
+        Ok(Err(error)) if error.kind() == PermissionDenied => error,
+        Ok(entries) => return entries?.collect(),
+        Err(error) => error,
     };
     if let Err(cause) = fs::metadata(folder)
         && !matches!(cause.kind(), NotFound | NotADirectory | PermissionDenied)
