@@ -38,6 +38,8 @@ pub struct SavedLists {
     is_damage_logged: Arc<AtomicBool>,
     /// Alive while the last read of [`Self::read_in_time`] hangs.
     late_read: Weak<()>,
+    /// Whether a read has been given up, so that it should be tried again soon.
+    pub has_given_up: bool,
 }
 
 impl SavedLists {
@@ -48,6 +50,7 @@ impl SavedLists {
             failures: Arc::new(FailureLog::new(&MESSAGES)),
             is_damage_logged: Arc::default(),
             late_read: Weak::new(),
+            has_given_up: false,
         }
     }
 
@@ -70,6 +73,7 @@ impl SavedLists {
     pub fn read_in_time(&mut self, source: &Arc<TargetSource>, list: &Path) -> Option<Listing> {
         // Otherwise each retry of a failed list would leave another thread behind.
         if self.late_read.strong_count() > 0 {
+            self.has_given_up = true;
             return None;
         }
         let (saved, source, list) = (self.clone(), source.clone(), list.to_owned());
@@ -79,7 +83,7 @@ impl SavedLists {
         let read = move || drop((done.send(saved.read(&source, &list)), running));
         threads::spawn("saved-lists", detector.observe(read)).ok()?;
         detector.receive(&result, DISK_TIMEOUT).unwrap_or_else(|| {
-            self.late_read = this_read;
+            (self.late_read, self.has_given_up) = (this_read, true);
             None
         })
     }

@@ -93,8 +93,9 @@ impl Reader {
             self.read(&wanted, last.is_none());
             let (at, _) = last.get_or_insert_with(|| (Instant::now(), wanted.clone()));
             let mut rest = wanted.refresh_interval.saturating_sub(at.elapsed());
-            if !self.is_complete && wanted.is_remote() {
-                // Its server may be starting together with this monitor.
+            let was_slow = std::mem::take(&mut self.saved.has_given_up);
+            if was_slow || !self.is_complete && wanted.is_remote() {
+                // The disk may be busy, or the server may be starting together with this monitor.
                 rest = rest.min(retry);
                 retry = wanted.refresh_interval.min(retry * 2);
                 last = None;
