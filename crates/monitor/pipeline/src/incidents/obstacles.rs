@@ -4,14 +4,13 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use heartprobe_fleet::{Class, Target};
-use heartprobe_live::snapshot::Snapshot;
 use heartprobe_net::network::Network;
 use heartprobe_os::clock;
 use heartprobe_rows::{
     Observed,
     outages::{Interface, LocalOutages},
 };
-use probe_common::index::{InterfaceIndex, TargetIndex};
+use probe_common::index::{InterfaceIndex, ServiceIndex, TargetIndex};
 
 #[derive(Debug, Default)]
 pub struct Obstacles(Mutex<Known>);
@@ -42,15 +41,14 @@ impl Obstacles {
         self.lock().hops = hops;
     }
 
-    /// Returns the failed link that hides a target of this monitor, or one of its services.
+    /// Returns the failed link that hides a target of this monitor, or one of these services.
     pub fn failed_link(
         &self,
         observed: &Observed,
-        own: &Snapshot<'_>,
         target: TargetIndex,
+        services: impl Iterator<Item = ServiceIndex>,
     ) -> Option<Arc<str>> {
         let known = self.lock();
-        let services = own.fleet.services_of(target).map(|(service, _)| service);
         let link = observed.failed_link(&known.outages, &known.hops, target, services)?;
         Some(link.name.clone())
     }

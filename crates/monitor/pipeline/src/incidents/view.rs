@@ -4,6 +4,7 @@ mod services;
 
 use std::{
     collections::{BTreeMap, HashSet},
+    iter,
     sync::Arc,
     time::{Duration, UNIX_EPOCH},
 };
@@ -135,7 +136,17 @@ impl<'a> LiveView<'a> {
     /// Returns the link of this monitor that hides a host or one of its services.
     fn failed_link(&self, host: TargetIndex) -> Option<Arc<str>> {
         let own = self.overview.reading(host)?.index;
-        (self.obstacles).failed_link(&self.live.observed, &self.overview.own, own)
+        let services = self.overview.own.fleet.services_of(own);
+        let services = services.map(|(service, _)| service);
+        (self.obstacles).failed_link(&self.live.observed, own, services)
+    }
+
+    /// Returns whether a failed link hides a host's heartbeats, but not its pings. Such a host never
+    /// becomes unknown itself.
+    fn has_lost_only_beats(&self, host: TargetIndex) -> bool {
+        let of_pings = |own| (self.obstacles).failed_link(&self.live.observed, own, iter::empty());
+        let own = self.overview.reading(host);
+        own.is_some_and(|own| of_pings(own.index).is_none()) && self.failed_link(host).is_some()
     }
 
     fn unwatched(&self, cause: &str, verdict: Verdict) -> HostCondition {

@@ -221,6 +221,6 @@ impl LiveView<'_> {
         let mut verdicts = self.services(host).map(|(verdict, _)| verdict);
         verdicts
             .find(|verdict| verdict.state() == State::Unknown)
-            .filter(|_| self.unwatched.is_unfit() || self.failed_link(host).is_some())
+            .filter(|_| self.unwatched.is_unfit() || self.has_lost_only_beats(host))
     }
 }
