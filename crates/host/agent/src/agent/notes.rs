@@ -2,8 +2,8 @@
 //!
 //! No monitor answers a note, so each is repeated: a failure for as long as it lasts, which also
 //! serves a monitor that has restarted. Notes share the monitor's socket with heartbeats, and a
-//! whole fleet can fail at once, so the output is sent one part at a time. Only the first report
-//! of a failure gets all parts, because its page does not wait for a session timeout.
+//! whole fleet can fail at once, so the output is sent one part at a time. Only the reports
+//! of a failure get all parts, because its page does not wait for a session timeout.
 
 use std::time::Duration;
 
@@ -133,8 +133,8 @@ impl NoteSchedule {
         }
     }
 
-    /// Makes the whole output due at once. Parts that were sent before a report do not suffice: eBPF
-    /// records the report ahead of its notes, and the monitor may then forget the older ones.
+    /// Makes the whole output due at once. Parts that were sent before a report do not suffice: a
+    /// monitor that records the report before it has processed them drops them as outdated.
     pub fn hurry_output(&mut self) {
         if let Some(known) = &mut self.failure {
             known.is_urgent = true;

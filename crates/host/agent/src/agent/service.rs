@@ -191,6 +191,7 @@ impl ServiceWatch {
         Some(match report {
             FailureReport::Dead => {
                 self.reported_dead = clock::boot_time();
+                self.notes.hurry_output();
                 beat.with_failure()
             }
             FailureReport::RestartedBy(time) => beat.with_restart(millis(*time - now)),
@@ -266,7 +267,6 @@ impl ServiceWatch {
         let is_due = self.report_due().is_some_and(|due| due <= now);
         if let Some(watched) = self.watched.as_mut().filter(|_| is_due) {
             watched.reports = Some((REPORTS, FailureReport::Dead));
-            self.notes.hurry_output();
         }
         is_due
     }

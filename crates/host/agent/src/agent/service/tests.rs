@@ -140,7 +140,7 @@ fn each_beat_that_reports_a_failure_has_a_note_that_is_not_older() {
 }
 
 #[test]
-fn only_the_first_report_has_the_whole_output_even_if_it_waits_for_guard() {
+fn each_report_has_the_whole_output_even_if_it_waits_for_guard() {
     let wanted = ServiceConfig {
         sends_output: true,
         ..at_once()
@@ -164,8 +164,8 @@ fn only_the_first_report_has_the_whole_output_even_if_it_waits_for_guard() {
         assert!(service.next_beat(now, health).unwrap().reports_failure());
         service.due_notes(now, health).len()
     };
-    let counts = [notes(), notes()];
-    assert!(counts[0] == 13 && counts[1] <= 2, "{counts:?}");
+    assert_eq!([notes(), notes(), notes()], [13; 3]);
+    assert!(service.due_notes(now, health).len() <= 1);
 }
 
 #[test]
