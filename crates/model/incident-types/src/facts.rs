@@ -1,10 +1,8 @@
 //! What the cause of an incident says, as fields. Code reads these, and people read the text.
 
-use heartprobe_verdicts::cause::CauseKind;
+use heartprobe_verdicts::{cause::CauseKind, unknown_variant::or_default};
 use jiff::{Timestamp, tz::TimeZone};
 use serde::{Deserialize, Serialize};
-
-use crate::unknown_variant::or_default;
 
 /// The facts behind the cause of an incident. Each field needs a default.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

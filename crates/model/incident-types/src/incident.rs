@@ -8,12 +8,12 @@ use std::{
 };
 
 use heartprobe_fleet::TargetId;
-use heartprobe_verdicts::check_failure::FailedCheck;
+use heartprobe_verdicts::{check_failure::FailedCheck, unknown_variant::or_default};
 use serde::{Deserialize, Serialize};
 
 use crate::{
     CrashLoop, IncidentFacts, IncidentKind, IncidentScope, LabelValues, Lack, Measurement, Rule,
-    Severity, Timing, WrittenTime, unknown_variant::or_default,
+    Severity, Timing, WrittenTime,
 };
 
 /// How many members an incident names.

@@ -32,7 +32,6 @@ mod settings;
 pub mod shared;
 pub mod text;
 mod timing;
-mod unknown_variant;
 mod view;
 
 pub use self::{

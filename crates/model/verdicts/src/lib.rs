@@ -24,5 +24,6 @@ pub mod rejection;
 pub mod session;
 pub mod state_query;
 pub mod trace;
+pub mod unknown_variant;
 pub mod verdict;
 pub mod witness;

@@ -5,10 +5,10 @@ use std::{
     ops::{Deref, DerefMut},
 };
 
-use serde::{Deserialize, Deserializer, Serialize, Serializer, de::IgnoredAny};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::path::PathFacts;
-use crate::{connection::Failure, rejection::RejectionReason};
+use crate::{connection::Failure, rejection::RejectionReason, unknown_variant::or_default};
 
 /// The details of a cause. A new field needs a default.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,13 +18,19 @@ pub struct CauseDetails {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub failed: Vec<Box<str>>,
     /// The ICMP error that a probe caused.
-    #[serde(deserialize_with = "if_known", skip_serializing_if = "Option::is_none")]
+    #[serde(
+        deserialize_with = "or_default",
+        skip_serializing_if = "Option::is_none"
+    )]
     pub icmp_error: Option<RejectionReason>,
     /// Who sent that error.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sender: Option<IpAddr>,
     /// How a probe failed, unless by its HTTP status.
-    #[serde(deserialize_with = "if_known", skip_serializing_if = "Option::is_none")]
+    #[serde(
+        deserialize_with = "or_default",
+        skip_serializing_if = "Option::is_none"
+    )]
     pub failure: Option<Failure>,
     /// Scheme, host and port of the last redirect of a failed probe.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -33,7 +39,10 @@ pub struct CauseDetails {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub description: Option<Box<str>>,
     /// Where the path to the host ends, if it was traced.
-    #[serde(deserialize_with = "if_known", skip_serializing_if = "Option::is_none")]
+    #[serde(
+        deserialize_with = "or_default",
+        skip_serializing_if = "Option::is_none"
+    )]
     pub path: Option<Box<PathFacts>>,
     /// The whole text, if the other fields cannot express it.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -87,20 +96,4 @@ impl<'de> Deserialize<'de> for BoxedDetails {
         let details = CauseDetails::deserialize(from)?;
         Ok(Self((details != NO_DETAILS).then(|| Box::new(details))))
     }
-}
-
-/// Reads a value that a later release has added as `None`.
-fn if_known<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
-    from: D,
-) -> Result<Option<T>, D::Error> {
-    #[derive(Deserialize)]
-    #[serde(untagged)]
-    enum Value<T> {
-        Known(T),
-        Unknown(IgnoredAny),
-    }
-    Ok(match Value::deserialize(from)? {
-        Value::Known(value) => Some(value),
-        Value::Unknown(IgnoredAny) => None,
-    })
 }

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Deserializer, de::IgnoredAny};
 
 /// Reads a value, or returns the default for a variant that a later release has added.
-pub(crate) fn or_default<'de, D, T>(from: D) -> Result<T, D::Error>
+pub fn or_default<'de, D, T>(from: D) -> Result<T, D::Error>
 where
     D: Deserializer<'de>,
     T: Deserialize<'de> + Default,
