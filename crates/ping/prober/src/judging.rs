@@ -222,7 +222,7 @@ impl Prober {
             .note_answer(target, flight.at, self.ports.needs_sockets(target));
         self.fitness.answer(flight.at);
         if self.context.outages.has_link_failed() {
-            observed.path_history.note_answer(target, flight.at);
+            observed.link_history.note_answer(target, flight.at);
         }
         self.follow_ups.retries.answer(row, flight.at, now);
         // A retry leaves together with the requests to witnesses, and outdates their reports.

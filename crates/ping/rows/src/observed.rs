@@ -20,7 +20,7 @@ use crate::{
     findings::ConnectionFindings,
     histograms::RttHistograms,
     neighbours::SharedNeighbours,
-    outages::{ExcusedPings, HostPath, Interface, LocalOutages, PathHistory},
+    outages::{ExcusedPings, HostPath, Interface, LinkHistory, LocalOutages},
     path_quality::PathQuality,
     paths::Paths,
     probers::ProberHealth,
@@ -77,7 +77,7 @@ pub struct Observed {
     /// The targets on this machine's own links.
     pub neighbours: SharedNeighbours,
     /// When each target last answered, and which failed link its route has left.
-    pub path_history: PathHistory,
+    pub link_history: LinkHistory,
     /// The missed pings that outages of this machine have excused.
     pub excused: ExcusedPings,
     /// When the newest answered ping of any prober left, ns. Kept only while no link is known.
@@ -107,7 +107,7 @@ impl Observed {
             quality: PathQuality::new(targets),
             connections: ConnectionFindings::new(targets),
             neighbours: SharedNeighbours::default(),
-            path_history: PathHistory::new(targets),
+            link_history: LinkHistory::new(targets),
             excused: ExcusedPings::default(),
             last_answered: AtomicU64::new(0),
             sightings: ArcSwapOption::empty(),
@@ -133,7 +133,7 @@ impl Observed {
             && link.is_known()
             && row.hop() != hop
         {
-            self.path_history.reroute(target, link, now);
+            self.link_history.reroute(target, link, now);
         }
         row.set_hop(hop);
     }
@@ -144,14 +144,14 @@ impl Observed {
         HostPath {
             outgoing: outgoing.copied().unwrap_or_default(),
             incoming: self.table.hosts()[target].interface(),
-            ..self.path_history.path(target)
+            ..self.link_history.path(target)
         }
     }
 
     /// Forgets the links of a target, because it is removed or has another address.
     pub fn forget_path(&self, target: TargetIndex) {
         self.table.hosts()[target].set_interface(InterfaceIndex::default());
-        self.path_history.clear(target);
+        self.link_history.clear(target);
     }
 
     /// Returns the failed link that hides a target or one of these services, if there is one.

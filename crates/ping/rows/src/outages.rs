@@ -33,7 +33,7 @@ use probe_common::index::InterfaceIndex;
 
 pub use self::{
     excuses::{Excuse, ExcuseCounts, ExcusedPings},
-    host_path::{HostPath, PathHistory},
+    host_path::{HostPath, LinkHistory},
     links::{Interface, SHORT},
 };
 use self::{

@@ -54,7 +54,7 @@ impl HostPath {
 /// When each target last answered, and which interfaces its route has left. It takes no memory and no time
 /// until a link in use has failed.
 #[derive(Debug)]
-pub struct PathHistory(Zeroed<Entry>);
+pub struct LinkHistory(Zeroed<Entry>);
 
 #[derive(Debug, FromZeros)]
 struct Entry {
@@ -73,7 +73,7 @@ fn store(time: &AtomicU32, moment: Moment) {
     time.store((moment.0 >> TIME_SHIFT) as u32, Relaxed);
 }
 
-impl PathHistory {
+impl LinkHistory {
     pub(crate) fn new(targets: usize) -> Self {
         Self(Zeroed::new(targets))
     }
