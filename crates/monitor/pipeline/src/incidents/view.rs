@@ -135,18 +135,20 @@ impl<'a> LiveView<'a> {
 
     /// Returns the link of this monitor that hides a host or one of its services.
     fn failed_link(&self, host: TargetIndex) -> Option<Arc<str>> {
-        let own = self.overview.reading(host)?.index;
-        let services = self.overview.own.fleet.services_of(own);
+        let target = self.overview.reading(host)?.index;
+        let services = self.overview.own.fleet.services_of(target);
         let services = services.map(|(service, _)| service);
-        (self.obstacles).failed_link(&self.live.observed, own, services)
+        (self.obstacles).failed_link(&self.live.observed, target, services)
     }
 
     /// Returns whether a failed link hides a host's heartbeats, but not its pings. Such a host never
     /// becomes unknown itself.
     fn has_lost_only_beats(&self, host: TargetIndex) -> bool {
-        let of_pings = |own| (self.obstacles).failed_link(&self.live.observed, own, iter::empty());
-        let own = self.overview.reading(host);
-        own.is_some_and(|own| of_pings(own.index).is_none()) && self.failed_link(host).is_some()
+        let of_pings =
+            |target| (self.obstacles).failed_link(&self.live.observed, target, iter::empty());
+        let reading = self.overview.reading(host);
+        reading.is_some_and(|reading| of_pings(reading.index).is_none())
+            && self.failed_link(host).is_some()
     }
 
     fn unwatched(&self, cause: &str, verdict: Verdict) -> HostCondition {

@@ -1,7 +1,7 @@
 //! Decides since when this machine's links could have brought a service's beats.
 //!
 //! A service needs the links of its host, and the link of its last beat. A link that is down
-//! excuses its silence until its host is heard again, and its session then starts anew.
+//! excuses its silence until its host is heard again, and its session then restarts.
 //!
 //! A pong does not vouch for a link that only beats use, such as a management network. Otherwise,
 //! the failure of that link would make the services of all hosts dead.
