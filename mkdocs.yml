@@ -46,34 +46,34 @@ nav:
       - security.md
       - upgrading.md
   - Reference:
-      - configuration.md
-      - commands.md
-      - metrics.md
-      - api.md
-      - wire.md
-      - verdicts.md
-      - incidents.md
-      - routine.md
-      - maintenance.md
-      - unwatched.md
-      - alerting.md
-      - probes.md
-      - certificates.md
-      - agent.md
-      - jobs.md
-      - loss.md
-      - mesh.md
-      - actions.md
-      - cluster.md
-      - archive.md
-      - reports.md
-      - migrating.md
-      - packages.md
-      - kubernetes.md
-      - storage.md
-      - threats.md
-      - performance.md
-      - reliability.md
+      - reference/configuration.md
+      - reference/commands.md
+      - reference/metrics.md
+      - reference/api.md
+      - reference/wire.md
+      - reference/verdicts.md
+      - reference/incidents.md
+      - reference/routine.md
+      - reference/maintenance.md
+      - reference/unwatched.md
+      - reference/alerting.md
+      - reference/probes.md
+      - reference/certificates.md
+      - reference/agent.md
+      - reference/jobs.md
+      - reference/loss.md
+      - reference/mesh.md
+      - reference/actions.md
+      - reference/cluster.md
+      - reference/archive.md
+      - reference/reports.md
+      - reference/migrating.md
+      - reference/packages.md
+      - reference/kubernetes.md
+      - reference/storage.md
+      - reference/threats.md
+      - reference/performance.md
+      - reference/reliability.md
   - Internals:
       - internals/architecture.md
       - internals/principles.md

@@ -1,5 +1,5 @@
 # Configuration of the monitor. Check it:       heartprobe check-config --config.file heartprobe.yml
-# All keys, with units, ranges and defaults:   docs/configuration.md
+# All keys, with units, ranges and defaults:   docs/reference/configuration.md
 
 # The fleet's key, the same on this monitor and all hosts; create one with: heartprobe keygen --out key
 # File names are relative to this file. Without a key anyone can answer for a host.
@@ -26,10 +26,10 @@
 # The only interfaces that use eBPF; without this key, all that lead to targets.
 #interfaces: [eth0]
 
-# The port for heartbeats of services, and whether services that nobody configured are adopted. See docs/agent.md.
+# The port for heartbeats of services, and whether services that nobody configured are adopted. See docs/reference/agent.md.
 #services: {port: 4863, auto: false, auto_most: 1000}
 
-# The labels that describe failure domains, from coarse to fine, and the hosts that wake nobody. See docs/incidents.md.
+# The labels that describe failure domains, from coarse to fine, and the hosts that wake nobody. See docs/reference/incidents.md.
 #topology: [dc, rack]
 incidents:
   slow_rise: 20ms         # not a default: warn when hosts stay this much slower than usual
@@ -43,8 +43,8 @@ defaults:
   critical_after: 2       # missed in a row
   dead_after: 3           # missed in a row
   up_after: 1             # good in a row, to be up again
-  confirm_interval: off   # or 500ms: ping a silent host again at once; detected within 7s, see docs/verdicts.md
-  # incident_after: 5m    # a lone host pages only when it has been down this long, see docs/incidents.md
+  confirm_interval: off   # or 500ms: ping a silent host again at once; detected within 7s, see docs/reference/verdicts.md
+  # incident_after: 5m    # a lone host pages only when it has been down this long, see docs/reference/incidents.md
   # incident_backoff: 5m  # and this much longer after three pages for its group
   # shared_incident_after: 5m  # the wait of a few hosts that fail together
   port: 4862              # UDP port of the reflectors
@@ -73,7 +73,7 @@ groups:
       - {match: 198.51.100.128/25, late_after: 50ms}
       - {match: 198.51.100.200, dead_after: 10}
 
-# Backups and cron jobs: docs/jobs.md
+# Backups and cron jobs: docs/reference/jobs.md
 #jobs:
 #  - {name: backup, host: web-4, cron: "0 2 * * *", grace: 10m, max_duration: 3h}
 

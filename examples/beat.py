@@ -3,7 +3,7 @@
 
     beat.py --to mon-1.example.org --service backup --key /etc/heartprobe/key --ack
 
-The format is described in docs/wire.md. With --ack it exits with 0 if the monitor acked a beat, else with 1. With --failed the
+The format is described in docs/reference/wire.md. With --ack it exits with 0 if the monitor acked a beat, else with 1. With --failed the
 service is dead at once.
 """
 

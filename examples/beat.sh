@@ -3,7 +3,7 @@
 #
 #     beat.sh --to mon-1.example.org --service backup [--host NAME] [--key FILE] [--failed]
 #
-# The format is described in docs/wire.md. bash counts in 64 bits and lets them overflow, as SipHash wants it.
+# The format is described in docs/reference/wire.md. bash counts in 64 bits and lets them overflow, as SipHash wants it.
 set -euo pipefail
 
 # $1 turned left by $2 bits: bash's own >> would draw the sign in.

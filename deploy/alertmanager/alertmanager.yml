@@ -1,4 +1,4 @@
-# An example for Alertmanager 0.22 or later: one outage, one notification. docs/alerting.md explains how to use it.
+# An example for Alertmanager 0.22 or later: one outage, one notification. docs/reference/alerting.md explains how to use it.
 # Replace the webhooks with your own receivers; the rest can stay as it is.
 route:
   receiver: tickets

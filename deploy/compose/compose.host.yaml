@@ -2,7 +2,7 @@
 # List your hosts in config/heartprobe.yml, then:
 #   echo COMPOSE_FILE=compose.host.yaml >> .env
 #   docker compose up --detach
-# To be notified, first put HEARTPROBE_WEBHOOK_URL into the file .env: docs/alerting.md
+# To be notified, first put HEARTPROBE_WEBHOOK_URL into the file .env: docs/reference/alerting.md
 # The three web ports listen on loopback. Grafana's first login is admin, admin.
 # Use this file instead of compose.yaml, not on top of it. Both have the same volumes.
 name: heartprobe
@@ -58,7 +58,7 @@ services:
       - ../grafana/examples/webhook.yml:/etc/grafana/provisioning${HEARTPROBE_WEBHOOK_URL:+/alerting}/webhook.yml:ro
       - grafana:/var/lib/grafana
 
-  # Only with --profile archive, and with the three passwords in .env: docs/archive.md
+  # Only with --profile archive, and with the three passwords in .env: docs/reference/archive.md
   postgres:
     image: postgres:17
     profiles: [archive]

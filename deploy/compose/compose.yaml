@@ -1,6 +1,6 @@
 # A monitor, Prometheus with the alert rules, and Grafana with the dashboards: docs/install.md
 # List your hosts in config/heartprobe.yml, then:  docker compose up --detach
-# To be notified, first put HEARTPROBE_WEBHOOK_URL into the file .env: docs/alerting.md
+# To be notified, first put HEARTPROBE_WEBHOOK_URL into the file .env: docs/reference/alerting.md
 # The three web ports are open to this machine alone. Grafana's first login is admin, admin.
 # On Linux, prefer compose.host.yaml. Behind this file's bridge the monitor uses no eBPF, and calls
 # all hosts dead when this machine's link is down.
@@ -51,7 +51,7 @@ services:
       - ../grafana/examples/webhook.yml:/etc/grafana/provisioning${HEARTPROBE_WEBHOOK_URL:+/alerting}/webhook.yml:ro
       - grafana:/var/lib/grafana
 
-  # Only with --profile archive, and with the three passwords in .env: docs/archive.md
+  # Only with --profile archive, and with the three passwords in .env: docs/reference/archive.md
   postgres:
     image: postgres:17
     profiles: [archive]

@@ -1,4 +1,5 @@
-# An agent on each node: it answers pings, checks what runs on the node, and sends heartbeats for what works. docs/kubernetes.md
+# An agent on each node: it answers pings, checks what runs on the node, and sends heartbeats for what works.
+# See docs/reference/kubernetes.md.
 # describes how to create the key's Secret. Change the image, and the monitors. The namespace needs the Pod Security level `privileged`.
 apiVersion: v1
 kind: ConfigMap
@@ -6,7 +7,7 @@ metadata:
   name: heartprobe-agent
   labels: {app.kubernetes.io/name: heartprobe-agent}
 data:
-  # All keys are in docs/agent.md.
+  # All keys are in docs/reference/agent.md.
   agent.yml: |
     keys: {current: /etc/heartprobe-key/key}
     monitors: [mon-1.example.org]

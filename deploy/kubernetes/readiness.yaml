@@ -1,4 +1,5 @@
-# A pod that gets no requests while its node is critical, dead or a zombie. docs/kubernetes.md describes when to use it.
+# A pod that gets no requests while its node is critical, dead or a zombie.
+# docs/reference/kubernetes.md describes when to use it.
 # Change the images, and the monitor.
 apiVersion: apps/v1
 kind: Deployment

@@ -1,4 +1,4 @@
--- Prepares PostgreSQL for the archive: docs/archive.md
+-- Prepares PostgreSQL for the archive: docs/reference/archive.md
 -- Run it once by psql 15 or later, with the two passwords in the environment. It needs a role with
 -- CREATEROLE and CREATEDB, such as a superuser or the administrator of a managed database.
 \set ON_ERROR_STOP on

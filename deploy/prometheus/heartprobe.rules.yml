@@ -1,4 +1,5 @@
-# Rules for Prometheus 2.42 or later. docs/alerting.md tells how to set them up, docs/runbooks.md what to do about an alert.
+# Rules for Prometheus 2.42 or later.
+# docs/reference/alerting.md tells how to set them up, docs/runbooks.md what to do about an alert.
 # After a change: `cargo xtask dashboards`, which makes Grafana's alert rules from these.
 groups:
   # The monitor opens one incident for each cause, and sets its severity. Each rule only turns the incidents of one kind into alerts.

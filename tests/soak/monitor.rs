@@ -26,7 +26,7 @@ use crate::{
 /// Until the monitor has noticed that a name has another address.
 const RESOLVED: Duration = Duration::from_secs(15);
 
-/// How long a link counts as down after it came up (docs/verdicts.md).
+/// How long a link counts as down after it came up (docs/reference/verdicts.md).
 pub const LINK_SETTLES: Duration = Duration::from_secs(2);
 
 /// A running monitor.

@@ -6,7 +6,7 @@ use crate::http::Response;
 
 /// A target's state, by the number that `heartprobe_target_state` carries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[expect(missing_docs, reason = "docs/metrics.md describes them")]
+#[expect(missing_docs, reason = "docs/reference/metrics.md describes them")]
 pub enum State {
     Pending = 0,
     Up = 1,

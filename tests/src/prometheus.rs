@@ -157,7 +157,8 @@ pub fn plain_job() -> String {
 
 /// Returns the two jobs that the manual recommends for large fleets, without their intervals.
 pub fn jobs_for_large_fleets() -> String {
-    let page = fs::read_to_string(repository("docs/metrics.md")).expect("the page exists");
+    let page =
+        fs::read_to_string(repository("docs/reference/metrics.md")).expect("the page exists");
     let block = page.split_once("```yaml\nscrape_configs:\n");
     let block = block.and_then(|(_, rest)| rest.split_once("```"));
     let lines = block

@@ -1,4 +1,4 @@
-# The monitor's configuration: docs/configuration.md
+# The monitor's configuration: docs/reference/configuration.md
 # After a change, restart the container.
 
 # For agents, put the fleet's key beside this file, readable by user 65532.

@@ -1,4 +1,4 @@
-# docs/kubernetes.md describes the installation.
+# docs/reference/kubernetes.md describes the installation.
 
 # Required: the image heartprobe that you have pushed, with its tag.
 image: ""
@@ -10,7 +10,7 @@ keySecret: heartprobe-key
 monitor:
   # 3 or 5 form a cluster that votes, on different nodes.
   replicas: 1
-  # heartprobe.yml, see docs/configuration.md. The chart adds `keys` and `cluster`, where you set none.
+  # heartprobe.yml, see docs/reference/configuration.md. The chart adds `keys` and `cluster`, where you set none.
   config:
     # Required, such as: [{name: nodes, services: [agent, kubelet], targets: [node-1.example.org]}]
     groups: []
@@ -35,7 +35,7 @@ agent:
   maxUnavailable: 34%
   # The image heartprobe-agent that you have pushed, with its tag. Without it the agents use `image`, which is several times as large.
   image: ""
-  # agent.yml, see docs/agent.md. The chart adds `keys`, `monitors` and `socket`, where you set none.
+  # agent.yml, see docs/reference/agent.md. The chart adds `keys`, `monitors` and `socket`, where you set none.
   config:
     services:
       - {name: kubelet, check: {http: "http://127.0.0.1:10248/healthz"}}

@@ -27,7 +27,7 @@ use super::api::DEFAULT_URL;
 
 /// Test an action, or hold and resume all actions
 ///
-/// Actions are what the monitor does when a verdict changes, see docs/actions.md.
+/// Actions are what the monitor does when a verdict changes, see docs/reference/actions.md.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   heartprobe actions test drain --target web-3 --dry-run

@@ -1,5 +1,7 @@
 //! `heartprobe extract`.
 
+mod compat;
+
 use std::{
     borrow::Cow,
     fs, io,
@@ -69,7 +71,7 @@ impl ExtractArgs {
     /// Runs the command.
     pub fn run(self) -> anyhow::Result<ExitCode> {
         self.write()?;
-        let count = FILES.len() + MANUAL.len() + APPENDICES.len();
+        let count = FILES.len() + MANUAL.len() + APPENDICES.len() + compat::MOVED_PAGES.len();
         let (folder, program) = (self.folder.display(), &self.program);
         stdout::print(format_args!(
             "wrote {count} files to {folder}:\n  \
@@ -91,7 +93,9 @@ impl ExtractArgs {
             .iter()
             .chain(&APPENDICES)
             .map(|(name, content)| (docs.join(name), relink(content)));
-        let files: Vec<_> = deploy.chain(manual).collect();
+        let moved =
+            compat::MOVED_PAGES.map(|name| (docs.join(name), compat::forwarding_page(name)));
+        let files: Vec<_> = deploy.chain(manual).chain(moved).collect();
         if !self.force {
             let mut changed = Vec::new();
             for (path, content) in &files {
@@ -220,7 +224,8 @@ mod tests {
     fn links_of_the_extracted_manual_lead_to_extracted_files() {
         let folder = tempfile::tempdir().unwrap();
         extract(folder.path(), PROGRAM, false).unwrap();
-        for (name, _) in MANUAL.iter().chain(&APPENDICES) {
+        let names = MANUAL.iter().chain(&APPENDICES).map(|(name, _)| *name);
+        for name in names.chain(compat::MOVED_PAGES) {
             let document = folder.path().join("docs").join(name);
             if document.extension().is_none_or(|kind| kind != "md") {
                 continue;

@@ -50,7 +50,7 @@ pub struct IncidentsArgs {
     /// Show at most this many: the open ones, then the last to end
     #[arg(long, value_name = "COUNT", default_value_t = 100, value_parser = clap::value_parser!(u16).range(1..=1000))]
     limit: u16,
-    /// Show those of every cluster of the archive, see docs/archive.md
+    /// Show those of every cluster of the archive, see docs/reference/archive.md
     #[arg(long)]
     all_clusters: bool,
     #[command(flatten)]

@@ -45,7 +45,10 @@ fn duration(seconds: Option<f64>) -> String {
 
 fn list(page: &JobPage) -> (String, bool) {
     if page.jobs.is_empty() {
-        return ("no job is configured; see docs/jobs.md\n".to_owned(), true);
+        return (
+            "no job is configured; see docs/reference/jobs.md\n".to_owned(),
+            true,
+        );
     }
     let row = |job: &JobReport| {
         [

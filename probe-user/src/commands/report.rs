@@ -74,7 +74,7 @@ pub struct ReportArgs {
     #[arg(long, conflicts_with = "output")]
     csv: bool,
 
-    /// Report every cluster of the archive, in whole days of UTC and without single targets, see docs/archive.md
+    /// Report every cluster of the archive, in whole days of UTC and without single targets, see docs/reference/archive.md
     #[arg(long, conflicts_with_all = ["time_zone", "label", "limit", "service"])]
     all_clusters: bool,
 

@@ -88,7 +88,7 @@ pub struct RunArgs {
     #[command(flatten)]
     hosts: HostArgs,
 
-    /// The configuration, see docs/configuration.md
+    /// The configuration, see docs/reference/configuration.md
     #[arg(
         long = "config.file",
         value_name = "FILE",

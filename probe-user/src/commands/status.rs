@@ -54,7 +54,7 @@ pub struct StatusArgs {
     #[arg(long, conflicts_with = "output")]
     nagios: bool,
 
-    /// Show every cluster of the archive, see docs/archive.md
+    /// Show every cluster of the archive, see docs/reference/archive.md
     #[arg(long, conflicts_with_all = ["group", "label", "nagios"])]
     all_clusters: bool,
 

@@ -13,7 +13,7 @@ use super::*;
 /// So that no key is forgotten, and none is described that is not there.
 #[test]
 fn documentation_describes_every_key() {
-    let document = include_str!("../../../docs/configuration.md");
+    let document = include_str!("../../../docs/reference/configuration.md");
     let described = heartprobe_yaml::manual::documented_keys(document);
     let known = testing::known_keys(&all().sections());
     assert_eq!(described, known);
@@ -37,10 +37,10 @@ fn deployed_example_is_accepted() {
     assert!(said.lines().all(|line| line.contains(": keys.")), "{said}");
 }
 
-/// `docs/metrics.md` describes each metric under its own heading, with its type, and no others.
+/// `docs/reference/metrics.md` describes each metric under its own heading, with its type, and no others.
 #[tokio::test]
 async fn documentation_describes_every_metric() {
-    let document = include_str!("../../../docs/metrics.md");
+    let document = include_str!("../../../docs/reference/metrics.md");
     let sample = sample();
     let file = std::path::Path::new("targets/web.yml");
     sample.metrics.files.read("web", file, None);

@@ -22,7 +22,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
-/// Within this time another monitor leads when the leader is gone; docs/cluster.md says 5 s. The rest is for slow machines.
+/// Within this time another monitor leads when the leader is gone; docs/reference/cluster.md says 5 s. The rest is for slow machines.
 const FOLLOWED: Duration = Duration::from_secs(15);
 
 /// Three monitors of a cluster, asked one after the other who leads.

@@ -258,7 +258,7 @@ fn restart_and_cut(device: Device) {
         assert_verdicts(&daemon, &uplinks, None, "");
     }
     let acks = uplinks.each_ref().map(|uplink| uplink.hosts[0].1.acks());
-    // Acks are routed by the main table, so none reaches the VRF. `docs/probes.md` says so.
+    // Acks are routed by the main table, so none reaches the VRF. `docs/reference/probes.md` says so.
     let acked = uplinks.iter().zip(acks);
     for (uplink, before) in acked.filter(|(uplink, _)| uplink.device != Device::Vrf) {
         let is_acked = eventually(WITHIN, || uplink.hosts[0].1.acks() > before);

@@ -126,7 +126,7 @@ fn labels(rules: &str) -> BTreeSet<&str> {
 
 #[test]
 fn every_metric_and_label_in_a_rule_is_documented() {
-    let documentation = read("docs/metrics.md");
+    let documentation = read("docs/reference/metrics.md");
     let documented: BTreeSet<_> = names_after(&documentation, "### `").collect();
     for (file, text) in [("rules", rules()), ("runbooks", read("docs/runbooks.md"))] {
         for name in names_after(&text, "heartprobe_") {

@@ -215,12 +215,12 @@ fn released_configuration_keys_exist() {
 /// No single scrape has every metric. A unit test holds `metrics.md` against the code.
 #[test]
 fn released_metrics_are_documented() {
-    let monitor = include_str!("../../../docs/metrics.md");
+    let monitor = include_str!("../../../docs/reference/metrics.md");
     for (metric, kind) in promised("metrics.txt") {
         let heading = format!("### `{metric}` · {}", kind[0]);
         assert!(monitor.contains(&heading), "{heading} is gone");
     }
-    let agent = include_str!("../../../docs/agent.md");
+    let agent = include_str!("../../../docs/reference/agent.md");
     for (metric, labels) in promised("agent-metrics.txt") {
         let row = agent.split_once(&format!("| `{metric}` |"));
         let (_, row) = row.unwrap_or_else(|| panic!("{metric} is gone"));

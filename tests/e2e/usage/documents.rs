@@ -235,13 +235,18 @@ fn functions_named_in_pages_exist() {
     assert!(count > 20, "{count}");
 }
 
-/// Installed alert rules, units and messages name these paths.
+/// Installed alert rules, units and messages name these paths. The packages have the same pages as
+/// the extracted manual.
 #[test]
 fn documents_that_releases_name_keep_their_paths() {
     let names = "actions agent alerting archive configuration getting-started incidents install \
         jobs kubernetes operating routine runbooks security sizing verdicts wire";
+    let folder = folder();
+    let output = heartprobe().arg("extract").arg(folder.path()).output();
+    assert!(output.unwrap().status.success());
     for name in names.split(' ') {
-        assert!(root().join(format!("docs/{name}.md")).exists(), "{name}");
+        let page = folder.path().join(format!("docs/{name}.md"));
+        assert!(page.exists(), "{name}");
     }
     let security = fs::read_to_string(root().join("docs/security.md")).unwrap();
     assert!(anchors(&security).contains("the-web-server"));
@@ -250,7 +255,7 @@ fn documents_that_releases_name_keep_their_paths() {
 /// The heartbeat's hashes in the document were computed with `openssl mac`.
 #[test]
 fn test_vectors_of_the_wire_format_hold() {
-    let document = fs::read_to_string(root().join("docs/wire.md")).unwrap();
+    let document = fs::read_to_string(root().join("docs/reference/wire.md")).unwrap();
     let document: String = document.split_whitespace().collect();
     let key = Key::from_bytes(0x0001_0203_0405_0607_0809_0a0b_0c0d_0e0f_u128.to_be_bytes());
     let ping = Message::ping(7, 42, 0xdead_beef, 1_234_567_890_123_456_789);

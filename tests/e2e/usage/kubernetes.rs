@@ -1,4 +1,4 @@
-//! The manifests for Kubernetes: their commands, configuration and probes do what `docs/kubernetes.md` says.
+//! The manifests for Kubernetes: their commands, configuration and probes do what `docs/reference/kubernetes.md` says.
 
 use std::{
     env, fs,

@@ -81,7 +81,7 @@ fn meanings(entry: &str) -> Vec<Option<State>> {
 
 #[test]
 fn verdicts_match_the_documented_table() {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/cluster.md");
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/reference/cluster.md");
     let page = fs::read_to_string(page).unwrap();
     let rows = page
         .lines()
@@ -419,7 +419,7 @@ fn recovery_is_explicit_while_lists_differ_even_if_it_came_first() {
     assert!(!is_explicit(&mut agreement));
 }
 
-/// Returns the verdict of any number of monitors by the sentences of `docs/cluster.md`; `None`: a monitor that is not heard.
+/// Returns the verdict of any number of monitors by the sentences of `docs/reference/cluster.md`; `None`: a monitor that is not heard.
 fn argue(monitors: &[Option<HeldState>]) -> State {
     let count = |is_meant: &dyn Fn(HeldState) -> bool| {
         let heard = monitors.iter().flatten();

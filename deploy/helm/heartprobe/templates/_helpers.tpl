@@ -9,7 +9,7 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end }}
 
 {{- define "heartprobe.image" -}}
-{{- required "set image to the one that you have pushed, see docs/kubernetes.md" .Values.image | quote -}}
+{{- required "set image to the one that you have pushed, see docs/reference/kubernetes.md" .Values.image | quote -}}
 {{- end }}
 
 {{/* The name of each monitor, and its name in the cluster's DNS. */}}
@@ -22,7 +22,7 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 
 {{- define "heartprobe.monitorConfig" -}}
 {{- if not .Values.monitor.config.groups }}
-{{- fail "list your hosts in monitor.config.groups, see docs/kubernetes.md" }}
+{{- fail "list your hosts in monitor.config.groups, see docs/reference/kubernetes.md" }}
 {{- end }}
 {{- $added := dict "keys" (dict "current" "/etc/heartprobe-key/key") }}
 {{- if gt (int .Values.monitor.replicas) 1 }}

@@ -1,4 +1,4 @@
-//! What a large fleet's services cost the monitor. The figures are those of `docs/performance.md`,
+//! What a large fleet's services cost the monitor. The figures are those of `docs/reference/performance.md`,
 //! rounded up.
 
 use heartprobe_daemon::RAW_FRAMES_FROM;

@@ -1,5 +1,5 @@
 # heartprobe's configuration. After a change:  heartprobe check-config
-# All keys, with units, ranges and defaults:   docs/configuration.md
+# All keys, with units, ranges and defaults:   docs/reference/configuration.md
 
 # The fleet's key, a file beside this one. Copy it to every host: a reflector answers only monitors that have its key.
 keys:
@@ -20,7 +20,7 @@ defaults:
   dead_after: 3           # missed in a row
   # Not a default: a single host has this long to come back before it pages, as after a reboot.
   # Half of a rack, site or group pages at once. This key delays neither verdicts nor actions on verdicts.
-  # See docs/routine.md.
+  # See docs/reference/routine.md.
   incident_after: 5m
   # The same for a few hosts that fail together.
   shared_incident_after: 5m

@@ -262,7 +262,7 @@ fn service_errors_are_reported() {
 /// The page describes all keys, and no others.
 #[test]
 fn documentation_describes_every_key() {
-    let mut documented = documented_keys(include_str!("../../../../../docs/agent.md"));
+    let mut documented = documented_keys(include_str!("../../../../../docs/reference/agent.md"));
     // The table of metrics also begins with names.
     documented.retain(|key| !key.starts_with("heartprobe_"));
     assert_eq!(documented, accepted_keys(&says));

@@ -13,7 +13,7 @@ const NONE: ServiceSummary = ServiceSummary {
     restarts: false,
 };
 
-/// The columns of the table in docs/verdicts.md.
+/// The columns of the table in docs/reference/verdicts.md.
 const COLUMNS: [(&str, ServiceSummary); 7] = [
     ("no services", NONE),
     ("live", ServiceSummary { up: true, ..NONE }),
@@ -79,7 +79,10 @@ fn cells(line: &str) -> Vec<&str> {
 
 #[test]
 fn documented_table_holds() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/verdicts.md");
+    let path = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../../docs/reference/verdicts.md"
+    );
     let text = fs::read_to_string(path).unwrap();
     let (_, section) = text.split_once("## Host and services").unwrap();
     let mut lines = section.lines().skip_while(|line| !line.starts_with('|'));
