@@ -80,6 +80,7 @@ nav:
       - internals/formats.md
       - internals/benchmarks.md
       - internals/simulator.md
+      - internals/tests.md
       - internals/failure-tests.md
       - internals/kernel-tests.md
       - internals/releasing.md
