@@ -7,6 +7,7 @@ mod imports;
 pub mod isolation;
 mod lint;
 pub mod programs;
+mod prose;
 mod public_copy;
 mod quick;
 mod release;
@@ -246,6 +247,9 @@ fn prepare(run: &mut TestRun<'_>, options: &TestOptions, failed: &mut Vec<TestPa
 fn lint_workspace(run: &mut TestRun<'_>) {
     run.step("committed eBPF object", TestRun::committed_object);
     run.step("formatting", TestRun::formatting);
+    run.step("width of prose", |run| {
+        prose::check(run.root).map(|()| StepResult::Done)
+    });
     run.step("features of dependencies", |run| {
         features::check(run.root).map(|()| StepResult::Done)
     });
