@@ -5,6 +5,7 @@ mod links;
 mod mesh;
 mod panels;
 mod paths;
+mod stalls;
 mod truth;
 
 use std::{
@@ -31,6 +32,7 @@ use tempfile::TempDir;
 use self::{
     links::Host,
     panels::Panels,
+    stalls::{CpuWatch, MAX_STALLED},
     truth::{Bounds, Misses, Truth},
 };
 
@@ -99,6 +101,12 @@ impl Comparison {
             Some([0.0; 2]),
             DELAY,
         );
+    }
+
+    /// The truth allows for pauses. That must not excuse a monitor that stalls by itself.
+    fn add_stalls(&mut self, cpus: &CpuWatch, truth: &Truth) {
+        let (stalled, allowed) = (cpus.stalled(truth), [0.0, MAX_STALLED]);
+        self.add("stalls", "sum", Some(stalled), Some(allowed), EXACT);
     }
 
     fn finish(self, min_count: usize) {
@@ -198,7 +206,7 @@ fn trusting_the_clock() -> Command {
 }
 
 fn calibrate_monitor(xdp: &str, receiver: &str) {
-    let net = Net::new();
+    let (net, cpus) = (Net::new(), CpuWatch::start());
     let (line, files) = start_line(&net, links::play);
     let scraping = format!(
         "global: {{scrape_interval: 1s}}\nscrape_configs:\n{}",
@@ -231,6 +239,7 @@ fn calibrate_monitor(xdp: &str, receiver: &str) {
         .is_some_and(|ping| ping.time.as_secs_f64() > settled)));
     let (truth, mut comparison) = (Truth::new(&line.log()), Comparison::default());
     comparison.add_send_delay(&line.log());
+    comparison.add_stalls(&cpus, &truth);
     compare_targets(&targets, [asked, answered], &truth, &mut comparison);
     compare_history(&daemon, minute, &truth, &mut comparison);
     compare_downtime(&daemon, minute, &truth, &mut comparison);

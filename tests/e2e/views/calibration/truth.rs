@@ -199,6 +199,11 @@ impl Truth {
         [Self::new(&there), Self::new(&back)]
     }
 
+    /// Returns the gaps between pings that it excuses.
+    pub fn pauses(&self) -> &[Bounds] {
+        &self.pauses
+    }
+
     fn hosts(&self, scope: &str) -> Vec<&HostLog> {
         in_scope(&self.hosts, scope)
     }
