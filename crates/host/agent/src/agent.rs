@@ -11,6 +11,7 @@ mod reflect;
 pub mod restart;
 mod schedule;
 mod service;
+pub mod simulation;
 pub mod trial;
 mod votes;
 

@@ -13,3 +13,6 @@ mod liveness;
 pub mod program;
 pub mod reflector;
 pub mod status;
+
+#[doc(hidden)]
+pub use self::agent::simulation;
