@@ -7,15 +7,20 @@
 mod alerts;
 mod backoff;
 mod balancer;
+mod claims;
 mod commands;
 mod counts;
 mod deadlines;
+mod details;
 mod emergencies;
 mod groups;
+mod independence;
 mod pages;
 mod recoveries;
 mod repeats;
 mod restarts;
+mod service_rules;
+mod service_tests;
 mod settling;
 mod tests;
 mod truth;
@@ -23,6 +28,7 @@ mod votes;
 
 use std::fmt;
 
+pub use self::independence::Comparison;
 use self::truth::Truth;
 use crate::{
     messages::unended,
@@ -57,11 +63,17 @@ pub enum Promise {
     RestartLimit,
     /// Within `at_most`, a host that fails to serve leaves the load balancer in its detection time.
     FailureDrains,
+    /// A service's rule drains no host on which it works, and none if it works nowhere.
+    NoFalseDrain,
     /// One failure of its hosts starts a failover once, and nothing else does.
     OneFailover,
     /// The number of pages is bounded.
     FewPages,
     TrueCounts,
+    /// Each reason, count, drain and restart in a message agrees with the world at that moment.
+    TrueDetails,
+    /// A lasting failure of one service changes nothing that is said or done about a later fault.
+    Independence,
     /// All alerts and actions end after the world has healed.
     AlertsEnd,
     NoPanic,
@@ -109,6 +121,8 @@ pub fn all(scenario: &Scenario, record: &Record) -> Vec<Violation> {
     found.extend(repeats::check(&truth, &alerts));
     found.extend(recoveries::check(&truth, &alerts));
     found.extend(counts::check(&truth, &alerts));
+    found.extend(details::check(&truth, &alerts, record));
+    found.extend(service_rules::check(&truth, record));
     found.extend(restarts::check(&truth, &record.messages));
     found.extend(balancer::check(&truth, &record.backends));
     found.extend(commands::check(&truth, &alerts, &record.commands));

@@ -16,6 +16,16 @@ pub const SPARE: &str = "spare";
 pub const SUFFIX: &str = "-new";
 /// The services of each host of the group `db`.
 pub const SERVICES: [&str; 4] = ["agent", "postgres", "shipper", "exporter"];
+pub const POSTGRES: usize = 1;
+pub const SHIPPER: usize = 2;
+pub const EXPORTER: usize = 3;
+/// By service, the program of its check, and the exit status while the service is stopped.
+pub const CHECKS: [Option<(&str, i32)>; SERVICES.len()] = [
+    None,
+    Some(("pg_isready", 2)),
+    Some(("check-queue", 11)),
+    Some(("scrape", 22)),
+];
 /// How many places before a database its heir is in [`HOSTS`].
 const HEIR_OFFSET: usize = 3;
 

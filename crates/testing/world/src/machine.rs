@@ -26,7 +26,7 @@ pub use self::agents::Agents;
 use self::{engine::ArrivedBeat, peers::Listener, process::Process, program::Controls};
 use crate::{
     fleet::{self, Set, members},
-    messages::{Commands, Message},
+    messages::{Commands, Message, Restart},
     scenario::{Fault, Scenario, Seconds},
     state::{MonitorState, State},
 };
@@ -37,6 +37,7 @@ pub struct World {
     pub state: State,
     pub messages: Vec<Message>,
     pub commands: Commands,
+    pub agent_restarts: Vec<Restart>,
     /// By monitor.
     sockets: [Sockets; 5],
 }
@@ -126,11 +127,12 @@ impl<'a> Machine<'a> {
             let devices = devices::all(self.number, &self.world, self.network.subscribe());
             let process = Process::new(devices);
             process.set_disk_full(state.has(Fault::FullDisk));
-            let controls = program::start(&process, self.number, &self.folder);
+            let controls =
+                program::start(&process, self.number, &self.folder, self.scenario.settings);
             self.running = Some((process, controls));
         }
         if let Some((process, controls)) = &self.running {
-            log::set_monitor(self.number);
+            log::set_monitor(Some(self.number));
             process.run();
             if controls.has_exited() {
                 self.kill();
@@ -139,7 +141,11 @@ impl<'a> Machine<'a> {
     }
 
     pub fn backends(&self) -> Set {
-        files::read_backends(&self.folder)
+        files::read_hosts(&self.folder.join(files::BACKENDS))
+    }
+
+    pub fn drained(&self) -> Set {
+        files::read_hosts(&self.folder.join(files::DRAINED))
     }
 
     /// Ends the process like SIGKILL: no destructor runs, and no unfinished write completes.

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, fmt, time::UNIX_EPOCH};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    fleet::{SPARE, SUFFIX},
+    fleet::{HOSTS, SERVICES, SPARE, SUFFIX},
     scenario::{Seconds, clock_time},
 };
 
@@ -45,33 +45,65 @@ pub struct Notice {
     pub update: bool,
     /// Its host is the monitor that opened the incident.
     pub url: String,
+    pub tried: Option<Tried>,
 }
 
-/// What the commands on incidents receive.
+/// What rules and agents have done. The summary ends with it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Tried {
+    pub text: String,
+}
+
+/// A restart by an agent's `on_failure`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Restart {
+    pub at: Seconds,
+    pub host: usize,
+    pub service: usize,
+}
+
+impl fmt::Display for Restart {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (host, service) = (&HOSTS[self.host].name, SERVICES[self.service]);
+        write!(
+            f,
+            "{} {host} runs on_failure of {service}",
+            clock_time(self.at)
+        )
+    }
+}
+
+/// What the commands on incidents and on postgres receive.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Commands {
     pub sms: Vec<Message>,
     pub failover: Vec<Message>,
+    /// This command has no `end`.
+    pub revive: Vec<Message>,
 }
 
 impl Commands {
     pub fn lines(&self) -> impl Iterator<Item = String> {
-        [("sms", &self.sms), ("failover", &self.failover)]
-            .into_iter()
-            .flat_map(|(name, all)| {
-                all.iter().map(move |message| {
-                    let (
-                        time,
-                        Body {
-                            action, target, to, ..
-                        },
-                    ) = (clock_time(message.received), &message.body);
-                    format!(
-                        "{time} mon-{} runs {name} {action} to={to} [{target}]",
-                        message.monitor + 1
-                    )
-                })
+        [
+            ("sms", &self.sms),
+            ("failover", &self.failover),
+            ("revive", &self.revive),
+        ]
+        .into_iter()
+        .flat_map(|(name, all)| {
+            all.iter().map(move |message| {
+                let (
+                    time,
+                    Body {
+                        action, target, to, ..
+                    },
+                ) = (clock_time(message.received), &message.body);
+                format!(
+                    "{time} mon-{} runs {name} {action} to={to} [{target}]",
+                    message.monitor + 1
+                )
             })
+        })
     }
 
     pub fn unended(&self) -> Vec<&Message> {

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     fleet::{Set, describe},
     machine::{Agents, Machine, SharedWorld, clock, log},
-    messages::{Commands, Message, unended},
+    messages::{Commands, Message, Restart, unended},
     scenario::{Fault, Scenario, Seconds, clock_time},
     state::State,
 };
@@ -40,6 +40,9 @@ pub struct Record {
     pub commands: Commands,
     /// By second, the hosts that are in the load balancer of any monitor.
     pub backends: Vec<Set>,
+    /// By second, the hosts that the rule `drain` of any monitor has taken out.
+    pub drained: Vec<Set>,
+    pub agent_restarts: Vec<Restart>,
     pub length: Seconds,
     pub panic: Option<String>,
 }
@@ -51,26 +54,31 @@ impl Record {
             .iter()
             .map(ToString::to_string)
             .chain(self.commands.lines())
-            .chain(self.balancer_lines())
+            .chain(self.agent_restarts.iter().map(ToString::to_string))
+            .chain(changes(
+                &self.backends,
+                "the balancer drops",
+                "the balancer adds",
+            ))
+            .chain(changes(
+                &self.drained,
+                "the drain returns",
+                "the drain takes",
+            ))
     }
+}
 
-    fn balancer_lines(&self) -> impl Iterator<Item = String> {
-        let changes = (1..).zip(self.backends.windows(2)).flat_map(|(now, pair)| {
-            [
-                (now, "drops", pair[0] & !pair[1]),
-                (now, "adds", pair[1] & !pair[0]),
-            ]
-        });
-        changes
-            .filter(|&(.., hosts)| hosts != 0)
-            .map(|(now, verb, hosts)| {
-                format!(
-                    "{} the balancer {verb} {}",
-                    clock_time(now),
-                    describe(hosts)
-                )
-            })
-    }
+/// Describes when hosts leave and join a set that was sampled each second.
+fn changes(sets: &[Set], leave: &'static str, join: &'static str) -> impl Iterator<Item = String> {
+    let changes = (1..).zip(sets.windows(2)).flat_map(move |(now, pair)| {
+        [
+            (now, leave, pair[0] & !pair[1]),
+            (now, join, pair[1] & !pair[0]),
+        ]
+    });
+    changes
+        .filter(|&(.., hosts)| hosts != 0)
+        .map(|(now, words, hosts)| format!("{} {words} {}", clock_time(now), describe(hosts)))
 }
 
 pub fn play(scenario: &Scenario) -> Record {
@@ -147,7 +155,7 @@ impl<'a> Play<'a> {
             scenario,
             machines: (0..scenario.settings.monitors).map(machine).collect(),
             world,
-            agents: Agents::default(),
+            agents: Agents::new(scenario.settings),
             kills: Default::default(),
         }
     }
@@ -155,14 +163,13 @@ impl<'a> Play<'a> {
     fn run(&mut self) -> Record {
         let tick = Duration::from_secs(1) / TICKS_PER_SECOND;
         let mut order: Vec<_> = (0..self.machines.len()).collect();
-        let mut backends = Vec::new();
+        let (mut backends, mut drained) = (Vec::new(), Vec::new());
         while !self.is_over() {
             if self.scenario.settings.balancer {
-                backends.push(
-                    self.machines
-                        .iter()
-                        .fold(0, |all, machine| all | machine.backends()),
-                );
+                backends.push(self.on_any_machine(Machine::backends));
+            }
+            if self.scenario.settings.service_rules {
+                drained.push(self.on_any_machine(Machine::drained));
             }
             self.change_world(clock::seconds());
             for _ in 0..TICKS_PER_SECOND {
@@ -178,9 +185,15 @@ impl<'a> Play<'a> {
             messages: world.messages.clone(),
             commands: world.commands.clone(),
             backends,
+            drained,
+            agent_restarts: world.agent_restarts.clone(),
             length: clock::seconds(),
             panic: None,
         }
+    }
+
+    fn on_any_machine(&self, hosts: impl Fn(&Machine<'a>) -> Set) -> Set {
+        self.machines.iter().fold(0, |all, one| all | hosts(one))
     }
 
     fn is_over(&self) -> bool {
@@ -210,8 +223,7 @@ impl<'a> Play<'a> {
         let mut world = self.world.lock();
         world.state = state;
         world.gossip();
-        self.agents
-            .beat(self.scenario.settings.agents(), &mut world);
+        self.agents.run(&mut world);
     }
 
     fn run_machine(&mut self, number: usize, tick: Duration) {

@@ -3,6 +3,7 @@
 mod dice;
 mod fault;
 mod generate;
+mod service_stories;
 mod stories;
 mod text;
 
@@ -39,6 +40,38 @@ pub struct Settings {
     pub parent_agents: bool,
     /// Whether each monitor steers a load balancer for the hosts of the team `data`.
     pub balancer: bool,
+    /// How the agents report a failed check. `None`: they run no checks, and give no reasons.
+    pub report: Option<Report>,
+    /// Whether the agents restart a service whose check has failed for a minute.
+    pub on_failure: bool,
+    /// Whether postgres has the two rules of `docs/guides/services.md`: `drain` and `revive`.
+    pub service_rules: bool,
+}
+
+/// The agent's key `report`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Report {
+    AfterTimeout,
+    AtOnce,
+}
+
+impl Report {
+    pub const ALL: [Self; 2] = [Self::AfterTimeout, Self::AtOnce];
+
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::AfterTimeout => "after-timeout",
+            Self::AtOnce => "at-once",
+        }
+    }
+
+    /// Returns the `interval` and the `timeout` of checks: the defaults, or those of the guide.
+    pub const fn check_times(self) -> (Seconds, Seconds) {
+        match self {
+            Self::AfterTimeout => (5, 2),
+            Self::AtOnce => (1, 1),
+        }
+    }
 }
 
 /// Makes groups elastic.
@@ -62,11 +95,28 @@ impl Default for Settings {
             commands: false,
             parent_agents: false,
             balancer: false,
+            report: None,
+            on_failure: false,
+            service_rules: false,
         }
     }
 }
 
 impl Settings {
+    /// For how long checks fail before `on_failure` restarts their service, and its `wait`.
+    pub const RESTART_AFTER: Seconds = 60;
+
+    /// Returns the length of the restart that an agent announces for a failed check, or 0.
+    pub const fn announced_time(&self) -> Seconds {
+        match self.report {
+            Some(report @ Report::AfterTimeout) if self.on_failure => {
+                let (interval, timeout) = report.check_times();
+                Self::RESTART_AFTER / interval * (interval + timeout) + Self::RESTART_AFTER
+            }
+            _ => 0,
+        }
+    }
+
     pub const fn all_monitors(&self) -> Set {
         (1 << self.monitors) - 1
     }

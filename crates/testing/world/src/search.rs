@@ -10,7 +10,7 @@ use std::{
 };
 
 use crate::{
-    check::{self, Violation},
+    check::{self, Comparison, Violation},
     fleet::{HOSTS, has, members},
     play::{Record, play},
     scenario::{Event, Scenario, Seconds},
@@ -30,8 +30,13 @@ impl Trial {
         if let Some(folder) = env::var_os("HEARTPROBE_RECORD") {
             write_record(Path::new(&folder), &scenario, &record);
         }
+        let mut violations = check::all(&scenario, &record);
+        if let Some(comparison) = Comparison::of(&scenario, &record) {
+            violations.extend(comparison.check(&record, &play(&comparison.alone)));
+            violations.sort();
+        }
         Self {
-            violations: check::all(&scenario, &record),
+            violations,
             scenario,
             record,
         }
@@ -118,6 +123,9 @@ fn simpler(scenario: &Scenario, failure: Seconds) -> Vec<Scenario> {
     add(&|new| new.settings.owners = false);
     add(&|new| new.settings.lists_late = 0);
     add(&|new| new.settings.min_up = None);
+    add(&|new| new.settings.service_rules = false);
+    add(&|new| new.settings.on_failure = false);
+    add(&|new| (new.settings.report, new.settings.on_failure) = (None, false));
     for (index, event) in scenario.events.iter().enumerate() {
         let mut replace = |by: Event| add(&|new| new.events[index] = by.clone());
         replace(Event {

@@ -20,6 +20,8 @@ pub struct State {
     pub restarting: Set,
     /// By service, the hosts on which it is stopped.
     pub stopped: [Set; SERVICES.len()],
+    /// The hosts on which postgres hangs. It counts as stopped there.
+    pub hung: Set,
     pub renamed: Set,
     pub addresses: Addresses,
     pub without_dns: Set,
@@ -82,13 +84,18 @@ impl State {
         let offline = with_children(
             with(Fault::PowerOff) | with(Fault::Shutdown) | with(Fault::ReuseAddress),
         );
-        let sidecars = with(Fault::StopSidecars);
+        let stopped = |service| {
+            let events = scenario.events.iter();
+            let active = events.filter(|e| has(e.fault.services(), service) && e.is_active(now));
+            active.fold(0, |hosts, event| hosts | event.hosts)
+        };
         let monitors = 0..scenario.settings.monitors;
         Self {
             offline,
             silent: offline | with(Fault::IgnorePings),
             restarting: with(Fault::Shutdown) & scenario.settings.agents(),
-            stopped: [0, with(Fault::StopPostgres), sidecars, sidecars],
+            stopped: std::array::from_fn(stopped),
+            hung: with(Fault::HangPostgres),
             renamed: with(Fault::Rename),
             addresses: addresses(with),
             without_dns: with(Fault::NoDnsName),

@@ -9,7 +9,7 @@ use super::{
     truth::{Facts, Truth, before},
 };
 use crate::{
-    fleet::{self, ALL, SERVICES, SITES, SPARE, Set, filter, with_children, with_label},
+    fleet::{self, ALL, SERVICES, SITES, SPARE, Set, filter, members, with_children, with_label},
     messages::{Message, Notice},
     scenario::{Fault, Scenario, Seconds},
 };
@@ -75,7 +75,7 @@ impl Alert<'_> {
 
     pub fn is_about_service(&self, service: &str) -> bool {
         match &*self.notice.kind {
-            "service" => self.notice.summary.contains(service),
+            "service" => members(self.notice.services()).any(|named| SERVICES[named] == service),
             kind => kind == "zombie",
         }
     }

@@ -75,8 +75,7 @@ fn wrong_names(notice: &Notice) -> Option<String> {
 /// Checks a total such as "now 70 of 741 down".
 fn wrong_tally(truth: &Truth<'_>, alert: &Alert<'_>) -> Option<String> {
     let tally = &alert.notice.tally;
-    let mut numbers = tally.split(' ').filter_map(|word| word.parse::<u32>().ok());
-    let (down, total) = (numbers.next()?, numbers.next()?);
+    let (down, total) = alert.notice.totals()?;
     // The page of a lone host gives the total of its group.
     let scope = match alert.scope.count_ones() {
         1 => widen(alert.scope, &*IN_GROUP),

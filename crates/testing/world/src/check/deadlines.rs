@@ -3,7 +3,8 @@
 use super::{
     DELIVERY, DETECTION, MINUTE, Promise, Violation,
     alerts::Alert,
-    backoff, emergencies,
+    backoff,
+    emergencies::{self, Unannounced},
     truth::{Facts, Truth, before},
 };
 use crate::{
@@ -34,7 +35,7 @@ pub fn check(truth: &Truth<'_>, alerts: &[Alert<'_>]) -> Vec<Violation> {
         })
     });
     let in_backoff = backoff::hosts(truth, alerts);
-    let mut unannounced = vec![0; truth.seconds.len()];
+    let mut unannounced = vec![Unannounced::default(); truth.seconds.len()];
     let mut found: Vec<_> = hosts
         .chain(services)
         .filter(|subject| !has(truth.scenario.settings.elastic(), subject.host))
@@ -89,7 +90,7 @@ impl DeadlineSubject {
         truth: &Truth<'_>,
         alerts: &[Alert<'_>],
         in_backoff: &[Set],
-        unannounced: &mut [Set],
+        unannounced: &mut [Unannounced],
     ) -> Option<Violation> {
         let settings = truth.scenario.settings;
         let mut downtime = MinimumDowntime::default();
@@ -147,14 +148,16 @@ impl DeadlineSubject {
                 && !alerts
                     .iter()
                     .any(|alert| self.is_in(alert, truth, began, now));
-            unannounced[now as usize] |=
-                Set::from(is_unannounced && self.service.is_none()) << self.host;
+            *unannounced[now as usize].of(self.service) |= Set::from(is_unannounced) << self.host;
             let backoff = if has(in_backoff[now as usize], self.host) {
                 INCIDENT_BACKOFF
             } else {
                 0
             };
-            let is_due = downtime.total > settings.incident_after.unwrap_or(0) + backoff;
+            // The restart that an agent announces for a failed check excuses no emergency.
+            let announced = self.service.map_or(0, |_| settings.announced_time());
+            let is_due =
+                downtime.total > announced.max(settings.incident_after.unwrap_or(0) + backoff);
             downtime.overdue = if is_unannounced && is_due {
                 downtime.overdue + 1
             } else {

@@ -1,13 +1,29 @@
 //! Rules 3 and 5: half of a failure domain pages at once, and so does the last host of a group.
+//! Both also hold for each service, among the hosts that have it.
 
 use super::{
     DELIVERY, DETECTION, Promise, Violation,
     truth::{Truth, before},
 };
-use crate::fleet::{ALL, IN_GROUP, IN_RACK, REMOTE, SWITCHES, Set, describe};
+use crate::fleet::{ALL, DATABASES, IN_GROUP, IN_RACK, REMOTE, SERVICES, SWITCHES, Set, describe};
 
-/// `unannounced` has for each second the hosts that are down beyond their allowance, without a page.
-pub fn check(truth: &Truth<'_>, unannounced: &[Set]) -> Vec<Violation> {
+/// What is down beyond its allowance in one second, without a page.
+#[derive(Clone, Copy, Default)]
+pub struct Unannounced {
+    hosts: Set,
+    services: [Set; SERVICES.len()],
+}
+
+impl Unannounced {
+    pub const fn of(&mut self, service: Option<usize>) -> &mut Set {
+        match service {
+            Some(service) => &mut self.services[service],
+            None => &mut self.hosts,
+        }
+    }
+}
+
+pub fn check(truth: &Truth<'_>, unannounced: &[Unannounced]) -> Vec<Violation> {
     let sites = [ALL & !*REMOTE, *REMOTE];
     let behind_parents = IN_RACK.map(|rack| rack & !*SWITCHES);
     let groups_in_sites = sites
@@ -25,10 +41,11 @@ pub fn check(truth: &Truth<'_>, unannounced: &[Set]) -> Vec<Violation> {
     domains
         .into_iter()
         .filter_map(|domain| check_domain(truth, unannounced, domain))
+        .chain((0..SERVICES.len()).filter_map(|service| check_service(truth, unannounced, service)))
         .collect()
 }
 
-fn check_domain(truth: &Truth<'_>, unannounced: &[Set], domain: Set) -> Option<Violation> {
+fn check_domain(truth: &Truth<'_>, unannounced: &[Unannounced], domain: Set) -> Option<Violation> {
     let is_group = IN_GROUP.contains(&domain);
     let min_hosts = if is_group { 2 } else { 3 };
     // A domain that dies as a whole owes a page for each host, even if a first one leaves few.
@@ -40,7 +57,7 @@ fn check_domain(truth: &Truth<'_>, unannounced: &[Set], domain: Set) -> Option<V
     for (now, facts) in (0..).zip(&truth.seconds).skip(first) {
         let members = domain & !facts.moved & !truth.scenario.settings.elastic();
         is_lost &= members & facts.dead & facts.accountable() == domain;
-        let waiting = members & unannounced[now as usize];
+        let waiting = members & unannounced[now as usize].hosts;
         let is_emergency = || {
             // Any other dead host has paged, is excused, or only adds to those that wait.
             let dead = truth.always(before(now, DETECTION), |facts| {
@@ -66,6 +83,37 @@ fn check_domain(truth: &Truth<'_>, unannounced: &[Set], domain: Set) -> Option<V
                 "half of a domain is down, and has no page: {}",
                 describe(waiting)
             );
+            return Some(Promise::EmergencyPages.broken(now, text));
+        }
+    }
+    None
+}
+
+fn check_service(
+    truth: &Truth<'_>,
+    unannounced: &[Unannounced],
+    service: usize,
+) -> Option<Violation> {
+    let mut overdue = 0;
+    for (now, facts) in (0..).zip(&truth.seconds) {
+        let waiting = unannounced[now as usize].services[service];
+        let is_emergency = || {
+            let failed = truth.always(before(now, DETECTION), |facts| {
+                let stopped = facts.stopped[service] & !facts.maybe_down & !facts.maybe_unwatched;
+                (facts.dead | stopped) & facts.known & facts.watched & !facts.relisted
+            });
+            let working = *DATABASES & facts.listed_anywhere & !failed & !waiting;
+            let is_last = working == 0 && (*DATABASES & facts.listed_everywhere).count_ones() > 1;
+            is_last || waiting.count_ones() >= (working & !facts.in_maintenance).count_ones().max(2)
+        };
+        overdue = if waiting != 0 && is_emergency() {
+            overdue + 1
+        } else {
+            0
+        };
+        if overdue > DELIVERY {
+            let (service, hosts) = (SERVICES[service], describe(waiting));
+            let text = format!("{service} is down on half of its hosts, and has no page: {hosts}");
             return Some(Promise::EmergencyPages.broken(now, text));
         }
     }

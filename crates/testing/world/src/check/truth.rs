@@ -17,6 +17,8 @@ const REJOIN: Seconds = 10;
 const SPREAD: Seconds = 2;
 /// The longest pause between two attempts to deliver a message.
 const MAX_BACKOFF: Seconds = 5 * MINUTE;
+/// For how long cached addresses, longer sessions and late messages can outlast their fault.
+const AFTERMATH: Seconds = 5 * MINUTE;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Facts {
@@ -43,6 +45,8 @@ pub struct Facts {
     pub replaced: Set,
     /// By service, the hosts on which it is stopped.
     pub stopped: [Set; SERVICES.len()],
+    /// The hosts on which postgres is stopped because it hangs.
+    pub hung: Set,
     /// The hosts that a sound majority of the monitors lists alike.
     pub watched: Set,
     /// The hosts that any monitor lists, and that all do.
@@ -80,6 +84,11 @@ impl Facts {
     /// Returns the hosts whose switch may be dead, so that they get no verdict of their own.
     pub fn maybe_hidden(&self) -> Set {
         with_children(self.maybe_down & *SWITCHES) & !*SWITCHES
+    }
+
+    /// Returns the hosts on which any of these services is stopped.
+    pub fn without(&self, services: Set) -> Set {
+        members(services).fold(0, |all, service| all | self.stopped[service])
     }
 
     /// Returns the hosts that may have any symptom.
@@ -225,6 +234,26 @@ impl<'a> Truth<'a> {
         self.during(period).all(|facts| !facts.is_disturbed)
     }
 
+    /// Returns the hosts whose services the monitors may misjudge in a period, because of a recent
+    /// fault of routes, lists or monitors. The restart of a lone monitor is no excuse.
+    pub fn blurred(&self, period: RangeInclusive<Seconds>) -> Set {
+        let settings = self.scenario.settings;
+        let recent = self.scenario.events.iter().filter(|event| {
+            event.start <= *period.end() && event.end() + AFTERMATH >= *period.start()
+        });
+        recent.fold(0, |all, event| {
+            all | match event.fault {
+                Fault::PowerOff | Fault::Shutdown => 0,
+                Fault::Stop | Fault::Kill if settings.monitors == 1 && settings.lists_late == 0 => {
+                    0
+                }
+                fault if fault.services() != 0 => 0,
+                fault if fault.is_of_monitors() => ALL,
+                _ => with_children(event.hosts) | heirs(event.hosts),
+            }
+        })
+    }
+
     /// Returns the hosts that the monitors may still believe at `time` to be among `hosts`, because
     /// they have not watched them be otherwise for `proof`.
     pub fn believed(&self, time: Seconds, proof: Seconds, hosts: impl Fn(&Facts) -> Set) -> Set {
@@ -337,6 +366,7 @@ fn facts(scenario: &Scenario, now: Seconds, recent: &[State]) -> Facts {
         outvoted: votes.must_page & !masked,
         replaced: replaced_by(ALL),
         stopped: state.stopped,
+        hung: state.hung,
         readdressed: state.addresses.differences(Addresses::default()) & !state.silent,
         watched,
         listed_anywhere,

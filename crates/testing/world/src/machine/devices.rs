@@ -57,6 +57,7 @@ impl World {
         let log = match body["rule"].as_str() {
             Some("sms") => &mut self.commands.sms,
             Some("failover") => &mut self.commands.failover,
+            Some("revive") => &mut self.commands.revive,
             _ => &mut self.messages,
         };
         log.push(Message {

@@ -1,18 +1,22 @@
-//! Writes a monitor's configuration and its lists of targets.
+//! Writes a monitor's configuration and its lists of targets, and the agents' configuration.
 
 use std::{fs, os::unix::fs::PermissionsExt as _, path::Path};
 
+use heartprobe_agent::config::ServiceConfig;
 use serde_json::{Map, Value, json};
 
 use crate::{
-    fleet::{self, GROUPS, HOSTS, SERVICES, SPARE, SUFFIX, Set, has, members},
-    scenario::{Fault, Scenario},
+    fleet::{self, CHECKS, GROUPS, HOSTS, POSTGRES, SERVICES, SPARE, SUFFIX, Set, has, members},
+    scenario::{Fault, Scenario, Settings},
     state::{GroupSettings, Lists},
 };
 
 pub const CONFIG: &str = "heartprobe.yml";
 pub const STORAGE: &str = "storage";
-const BACKENDS: &str = "backends";
+/// The hosts that the rule `balance` leaves in service.
+pub const BACKENDS: &str = "backends";
+/// The hosts that the rule `drain` has taken out.
+pub const DRAINED: &str = "drained";
 pub const DOMAIN: &str = ".example.org";
 
 pub fn monitor_name(number: usize) -> String {
@@ -70,6 +74,10 @@ pub fn write_config(folder: &Path, scenario: &Scenario, groups: GroupSettings) {
         let rule = json!({"name": "balance", "labels": {"team": "data"}, "file": file});
         config["actions"].as_array_mut().unwrap().push(rule);
     }
+    if settings.service_rules {
+        let rules = service_rules(folder, &group("db", groups)["name"]);
+        config["actions"].as_array_mut().unwrap().extend(rules);
+    }
     if settings.owners {
         config["incidents"]["owner_label"] = "team".into();
     }
@@ -90,9 +98,63 @@ pub fn write_config(folder: &Path, scenario: &Scenario, groups: GroupSettings) {
     write(folder, CONFIG, &config.to_string());
 }
 
-/// Returns the hosts to which a monitor's load balancer sends requests.
-pub fn read_backends(folder: &Path) -> Set {
-    let text = fs::read_to_string(folder.join(BACKENDS)).unwrap_or_default();
+/// Returns the rules of `docs/guides/services.md`. A file takes the place of `agent_check`, which
+/// needs a real socket.
+fn service_rules(folder: &Path, group: &Value) -> [Value; 2] {
+    let template = "{% for group in groups %}{% for host in group.out %}\
+                    {{ host.target }} {% endfor %}{% endfor %}";
+    write(folder, "drained.j2", template);
+    let services = [SERVICES[POSTGRES]];
+    [
+        json!({
+            "name": "drain", "groups": [group], "services": services,
+            "states": ["zombie", "maintenance"], "at_most": "34%",
+            "file": {"path": DRAINED, "template": "drained.j2"},
+        }),
+        json!({
+            "name": "revive", "groups": [group], "services": services,
+            "states": ["zombie"], "for": "1m", "repeat": "2m", "at_most": "50%",
+            "command": {"start": ["true"]},
+        }),
+    ]
+}
+
+/// Writes the agents' configuration, and returns the services that an agent reads from it.
+pub fn agent_services(settings: Settings) -> Vec<ServiceConfig> {
+    let Some(report) = settings.report else {
+        return Vec::new();
+    };
+    let (interval, timeout) = report.check_times();
+    let services = SERVICES
+        .into_iter()
+        .zip(CHECKS)
+        .filter_map(|(name, check)| {
+            let mut service = json!({
+                "name": name, "check": {"command": [check?.0]},
+                "interval": format!("{interval}s"), "timeout": format!("{timeout}s"),
+            });
+            if settings.on_failure {
+                service["on_failure"] = json!({
+                    "restart": format!("{name}.service"),
+                    "failures": Settings::RESTART_AFTER / interval,
+                    "wait": format!("{}s", Settings::RESTART_AFTER),
+                });
+            }
+            Some(service)
+        });
+    let config = json!({
+        "host": "any", "monitors": ["192.0.2.1"], "report": report.name(),
+        "services": services.collect::<Value>(),
+    });
+    let folder = Path::new("agents");
+    write(folder, "agent.yml", &config.to_string());
+    let config = heartprobe_agent::config::load(&folder.join("agent.yml"));
+    config.expect("the configuration is valid").services
+}
+
+/// Returns the hosts that a rule has written to a file.
+pub fn read_hosts(file: &Path) -> Set {
+    let text = fs::read_to_string(file).unwrap_or_default();
     let hosts = text
         .split_whitespace()
         .map(|name| fleet::with_label("target", name));

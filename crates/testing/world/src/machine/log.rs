@@ -1,4 +1,4 @@
-//! Prints the logs of all monitors, with the time of the scenario.
+//! Prints the logs of all monitors and agents, with the time of the scenario.
 
 use std::{cell::Cell, fmt::Debug};
 
@@ -8,10 +8,11 @@ use super::{clock, files::monitor_name};
 use crate::scenario::clock_time;
 
 thread_local! {
-    static MONITOR: Cell<usize> = const { Cell::new(0) };
+    static MONITOR: Cell<Option<usize>> = const { Cell::new(None) };
 }
 
-pub fn set_monitor(number: usize) {
+/// Sets who writes the next lines. `None` stands for the agents.
+pub fn set_monitor(number: Option<usize>) {
     MONITOR.set(number);
 }
 
@@ -33,7 +34,8 @@ impl Subscriber for Printer {
             "incident" => line = format!("[{value:?}] {line}"),
             _ => {}
         });
-        eprintln!("{time}.{tenths} {}: {line}", monitor_name(MONITOR.get()));
+        let writer = MONITOR.get().map_or("agent".into(), monitor_name);
+        eprintln!("{time}.{tenths} {writer}: {line}");
     }
 
     fn new_span(&self, _: &span::Attributes<'_>) -> span::Id {

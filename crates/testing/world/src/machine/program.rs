@@ -7,9 +7,9 @@ use std::{
     sync::Arc,
 };
 
-use heartprobe_actions::Actions;
+use heartprobe_actions::{ActionHistory, Actions};
 use heartprobe_daemon::Daemon;
-use heartprobe_feature::Features;
+use heartprobe_feature::{Feature as _, Features};
 use heartprobe_history::{History, HistoryFolder};
 use heartprobe_incidents::text::Locale;
 use heartprobe_live::snapshot::Live;
@@ -25,6 +25,7 @@ use super::{
     files,
     process::{Os, Process},
 };
+use crate::scenario::Settings;
 
 type Reload = oneshot::Sender<Result<(), String>>;
 
@@ -58,17 +59,21 @@ impl Controls {
 struct Program {
     name: String,
     folder: PathBuf,
+    /// Whether the history of actions runs, which also records the restarts by agents.
+    has_action_history: bool,
     os: Rc<Os>,
     reloads: mpsc::Receiver<Reload>,
     stopped: oneshot::Receiver<()>,
     live: Rc<OnceCell<Arc<Live>>>,
 }
 
-pub fn start(process: &Process, number: usize, folder: &Path) -> Controls {
+pub fn start(process: &Process, number: usize, folder: &Path, settings: Settings) -> Controls {
     let ((reload, reloads), (stop, stopped)) = (mpsc::channel(1), oneshot::channel());
     let program = Program {
         name: files::monitor_name(number),
         folder: folder.to_owned(),
+        // Its writes draw random numbers, which would change the course of all other timelines.
+        has_action_history: settings.report.is_some(),
         os: process.os.clone(),
         reloads,
         stopped,
@@ -89,7 +94,13 @@ impl Program {
             self.folder.join(files::CONFIG),
             self.folder.join(files::STORAGE),
         );
-        let features = Features(vec![Box::new(Actions::default())]);
+        let mut features = Features(vec![Box::new(Actions::default())]);
+        if self.has_action_history {
+            let mut history = ActionHistory::default();
+            #[expect(clippy::default_trait_access, reason = "only the flags need clap")]
+            history.open(&Default::default(), &storage).await?;
+            features.0.insert(0, Box::new(history));
+        }
         let config = heartprobe_config::load(&file, &features.sections())?;
         let cluster = config.cluster.clone();
         let membership = cluster

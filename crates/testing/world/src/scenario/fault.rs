@@ -1,6 +1,8 @@
 //! The kinds of faults.
 
-use crate::fleet::{DATABASES, IN_GROUP, IN_RACK, REMOTE, SWITCHES, Set, widen};
+use crate::fleet::{
+    DATABASES, EXPORTER, IN_GROUP, IN_RACK, POSTGRES, REMOTE, SHIPPER, SWITCHES, Set, widen,
+};
 
 macro_rules! faults {
     ($($(#[$doc:meta])* $variant:ident = $name:literal,)*) => {
@@ -30,7 +32,12 @@ faults! {
     /// A switch forwards traffic, and answers no probe.
     IgnorePings = "ignore-pings",
     StopPostgres = "stop-postgres",
+    /// The check of postgres runs into its timeout.
+    HangPostgres = "hang-postgres",
+    /// The shipper and the exporter stop together.
     StopSidecars = "stop-sidecars",
+    StopShipper = "stop-shipper",
+    StopExporter = "stop-exporter",
     NoDnsName = "no-dns-name",
     /// The name server drops one query, and answers the other with an unreachable address.
     PartialDns = "partial-dns",
@@ -95,6 +102,25 @@ impl Fault {
         matches!(self, Self::PartialDns | Self::Namesake)
     }
 
+    /// Returns whether chance draws the fault only for agents that run checks.
+    pub const fn needs_checks(self) -> bool {
+        matches!(
+            self,
+            Self::HangPostgres | Self::StopShipper | Self::StopExporter
+        )
+    }
+
+    /// Returns the services that the fault ends, as indexes into [`crate::fleet::SERVICES`].
+    pub const fn services(self) -> Set {
+        match self {
+            Self::StopPostgres | Self::HangPostgres => 1 << POSTGRES,
+            Self::StopSidecars => 1 << SHIPPER | 1 << EXPORTER,
+            Self::StopShipper => 1 << SHIPPER,
+            Self::StopExporter => 1 << EXPORTER,
+            _ => 0,
+        }
+    }
+
     pub const fn ends_process(self) -> bool {
         matches!(self, Self::Stop | Self::Kill | Self::LoseDisk)
     }
@@ -103,7 +129,8 @@ impl Fault {
     pub fn affected(self, selected: Set) -> Set {
         match self {
             Self::IgnorePings | Self::Namesake => selected & *SWITCHES,
-            Self::StopPostgres | Self::StopSidecars | Self::ReuseAddress => selected & *DATABASES,
+            _ if self.services() != 0 => selected & *DATABASES,
+            Self::ReuseAddress => selected & *DATABASES,
             // Hosts name their switch as their parent, and groups declare the services.
             Self::Rename => selected & !*SWITCHES,
             Self::MoveToGroup => selected & !*SWITCHES & !*DATABASES,

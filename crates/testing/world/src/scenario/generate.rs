@@ -2,31 +2,48 @@
 //!
 //! Each scenario uses only a few kinds of faults, and its events tend to meet in time and place.
 //! Independent events of all kinds would rarely interact. Every fourth seed tells one of the
-//! [`stories`] instead.
+//! [`stories`] instead. From [`FIRST_WITH_CHECKS`] on, three of eight seeds are about services.
 
 use rand::{RngExt as _, SeedableRng as _, rngs::SmallRng, seq::IndexedRandom as _};
 
-use super::{Event, Fault, MinUp, Scenario, Seconds, Settings, dice::Dice, stories};
+use super::{
+    Event, Fault, MinUp, Report, Scenario, Seconds, Settings, dice::Dice, service_stories, stories,
+};
 use crate::fleet::{ALL, HOSTS, IN_GROUP, Set};
+
+/// The seeds below this one have agents without checks. Records of two builds are compared on them.
+const FIRST_WITH_CHECKS: u64 = 105;
 
 impl Scenario {
     pub fn random(seed: u64) -> Self {
         let mut dice = Dice(SmallRng::seed_from_u64(seed));
+        let has_checks = seed >= FIRST_WITH_CHECKS && matches!(seed % 8, 1 | 5 | 7);
         if seed % 4 == 3 {
-            return Self {
-                seed,
-                ..stories::tell(seed / 4, &mut dice)
+            let story = if has_checks {
+                service_stories::tell(seed / 8, &mut dice)
+            } else {
+                stories::tell(seed / 4, &mut dice)
             };
+            return Self { seed, ..story };
         }
-        let settings = Settings {
+        let mut settings = Settings {
             balancer: true,
             ..dice.settings()
         };
         let mut possible = Fault::ALL.to_vec();
-        possible.retain(|fault| !fault.needs_story());
+        possible.retain(|fault| !fault.needs_story() && (has_checks || !fault.needs_checks()));
         possible.retain(|fault| settings.monitors > 1 || !fault.needs_cluster());
         let mut faults = vec![Fault::PowerOff];
-        for _ in 0..dice.0.random_range(1..=4) {
+        let mut kinds = 1..=4;
+        if has_checks {
+            settings = dice.with_checks(settings);
+            settings.balancer = dice.0.random_bool(0.3);
+            let mut of_services = possible.clone();
+            of_services.retain(|fault| fault.services() != 0);
+            faults.extend([(); 3].map(|()| dice.pick(&of_services)));
+            kinds = 0..=2;
+        }
+        for _ in 0..dice.0.random_range(kinds) {
             faults.push(dice.pick(&possible));
         }
         // Clusters exist for this fault, so it is more frequent than the others.
@@ -74,6 +91,15 @@ impl Dice {
             lists_late: self.duration(&[(0, 0), (0, 0), (3, 40)]),
             min_up: self.0.random_bool(0.2).then(|| self.min_up()),
             ..Settings::default()
+        }
+    }
+
+    pub(super) fn with_checks(&mut self, settings: Settings) -> Settings {
+        Settings {
+            report: Some(self.pick(&Report::ALL)),
+            on_failure: self.0.random_bool(0.4),
+            service_rules: self.0.random_bool(0.8),
+            ..settings
         }
     }
 

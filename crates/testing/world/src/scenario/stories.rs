@@ -23,6 +23,10 @@ const STORIES: [fn(&mut Story<'_>); 13] = [
 
 /// Returns the story with this number. They take turns, so that a few seeds tell them all.
 pub fn tell(number: u64, dice: &mut Dice) -> Scenario {
+    write(STORIES[number as usize % STORIES.len()], dice)
+}
+
+pub fn write(plot: impl FnOnce(&mut Story<'_>), dice: &mut Dice) -> Scenario {
     let settings = Settings {
         monitors: dice.pick(&[1, 1, 3]),
         resolve_after: dice.pick(&[30, 90]),
@@ -37,7 +41,7 @@ pub fn tell(number: u64, dice: &mut Dice) -> Scenario {
         hosts: rack & !*SWITCHES,
         dice,
     };
-    STORIES[number as usize % STORIES.len()](&mut story);
+    plot(&mut story);
     Scenario {
         seed: 0,
         settings: story.settings,
@@ -45,19 +49,19 @@ pub fn tell(number: u64, dice: &mut Dice) -> Scenario {
     }
 }
 
-struct Story<'a> {
-    dice: &'a mut Dice,
-    settings: Settings,
-    events: Vec<Event>,
-    now: Seconds,
+pub struct Story<'a> {
+    pub dice: &'a mut Dice,
+    pub settings: Settings,
+    pub events: Vec<Event>,
+    pub now: Seconds,
     /// The switch of a random rack, and the hosts behind it.
-    switch: Set,
-    hosts: Set,
+    pub switch: Set,
+    pub hosts: Set,
 }
 
 impl Story<'_> {
     /// Begins a fault whose length is within these bounds.
-    fn add(&mut self, fault: Fault, hosts: Set, (min, max): (Seconds, Seconds)) -> &mut Event {
+    pub fn add(&mut self, fault: Fault, hosts: Set, (min, max): (Seconds, Seconds)) -> &mut Event {
         let names: Vec<_> = members(hosts).map(|host| &*HOSTS[host].name).collect();
         self.events.push(Event {
             length: self.dice.between(min, max),
@@ -66,11 +70,11 @@ impl Story<'_> {
         self.events.last_mut().unwrap()
     }
 
-    fn wait(&mut self, min: Seconds, max: Seconds) {
+    pub fn wait(&mut self, min: Seconds, max: Seconds) {
         self.now += self.dice.between(min, max);
     }
 
-    fn one_of(&mut self, set: Set) -> Set {
+    pub fn one_of(&mut self, set: Set) -> Set {
         1 << self.dice.member(set)
     }
 

@@ -9,7 +9,7 @@ use std::{fmt, str::FromStr};
 
 use anyhow::{Context as _, Result, bail, ensure};
 
-use super::{Event, Fault, MinUp, Scenario, Seconds, Settings};
+use super::{Event, Fault, MinUp, Report, Scenario, Seconds, Settings};
 use crate::fleet::{GROUPS, members, select};
 
 pub fn clock_time(time: Seconds) -> String {
@@ -36,6 +36,11 @@ fn min_up(text: &str) -> Result<MinUp> {
     })
 }
 
+fn report(text: &str) -> Result<Report> {
+    let found = Report::ALL.into_iter().find(|report| report.name() == text);
+    found.context("expected report=after-timeout or report=at-once")
+}
+
 impl fmt::Display for Scenario {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let settings = self.settings;
@@ -60,6 +65,15 @@ impl fmt::Display for Scenario {
         }
         if settings.balancer {
             write!(f, " balancer=true")?;
+        }
+        if let Some(report) = settings.report {
+            write!(f, " report={}", report.name())?;
+        }
+        if settings.on_failure {
+            write!(f, " on_failure=true")?;
+        }
+        if settings.service_rules {
+            write!(f, " service_rules=true")?;
         }
         if settings.lists_late > 0 {
             write!(f, " lists_late={}", clock_time(settings.lists_late))?;
@@ -112,6 +126,9 @@ impl FromStr for Scenario {
                 Some(("commands", value)) => settings.commands = value.parse()?,
                 Some(("parent_agents", value)) => settings.parent_agents = value.parse()?,
                 Some(("balancer", value)) => settings.balancer = value.parse()?,
+                Some(("report", value)) => settings.report = Some(report(value)?),
+                Some(("on_failure", value)) => settings.on_failure = value.parse()?,
+                Some(("service_rules", value)) => settings.service_rules = value.parse()?,
                 Some(("lists_late", value)) => settings.lists_late = seconds(value)?,
                 Some(("min_up", value)) => settings.min_up = Some(min_up(value)?),
                 _ => bail!("unknown setting {word:?}"),
@@ -120,6 +137,10 @@ impl FromStr for Scenario {
         ensure!(
             (1..=5).contains(&settings.monitors),
             "expected 1 to 5 monitors"
+        );
+        ensure!(
+            settings.report.is_some() || !settings.on_failure,
+            "on_failure needs the setting report"
         );
         for line in lines {
             let event = event(line, scenario.settings.monitors)

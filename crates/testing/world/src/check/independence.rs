@@ -1,0 +1,194 @@
+//! A lasting failure of one service changes nothing that is said or done about a later failure of
+//! another service, or about a later death. So the later faults are also played alone.
+
+use super::{
+    DETECTION, Promise, Violation,
+    alerts::{self, Alert},
+    claims::{Reason, Restarter},
+    details::restarts,
+};
+use crate::{
+    fleet::{DATABASES, POSTGRES, Set, has, with_children},
+    play::Record,
+    scenario::{Event, Fault, Scenario, Seconds, clock_time},
+};
+
+/// The two plays draw other random numbers, and a dead service waits for its siblings for up to 5 s.
+const JITTER: Seconds = 6;
+/// After this many pages for a group, rule 2 may delay the next one.
+const PAGES_BEFORE_BACKOFF: usize = 3;
+
+/// A scenario that consists of a lasting failure, and of later faults that it must not affect.
+pub struct Comparison {
+    lasting: Event,
+    /// The scenario without the lasting failure.
+    pub alone: Scenario,
+    /// When its first fault begins.
+    start: Seconds,
+}
+
+/// What must be equal in the pages of both plays. The kind may differ, because a host with a second
+/// dead service is a `zombie`.
+#[derive(Debug, PartialEq, Eq)]
+struct Content<'a> {
+    is_about_services: bool,
+    scope: Set,
+    rule: &'a str,
+    reason: Option<Reason>,
+    counts: [u32; 3],
+    totals: Option<(u32, u32)>,
+}
+
+impl<'a> Content<'a> {
+    fn of(page: &Alert<'a>) -> Self {
+        let notice = page.notice;
+        Self {
+            is_about_services: notice.is_about_services(),
+            scope: page.scope,
+            rule: &notice.rule,
+            reason: notice.reason(),
+            counts: [notice.affected, notice.total, notice.already_down()],
+            totals: notice.totals(),
+        }
+    }
+}
+
+impl Comparison {
+    /// Returns `None` unless the first fault is one of services, has paged before the others begin,
+    /// and outlasts them. Before its page, services that are dead together share an incident.
+    pub fn of(scenario: &Scenario, record: &Record) -> Option<Self> {
+        let mut alone = scenario.clone();
+        alone.events.sort_by_key(|event| event.start);
+        let start = alone.events.get(1)?.start;
+        let lasting = alone.events.remove(0);
+        let services = lasting.fault.services();
+        let is_unrelated = |event: &Event| match event.fault.services() {
+            0 => matches!(event.fault, Fault::PowerOff | Fault::Shutdown),
+            others => others & services == 0,
+        };
+        let alerts = alerts::collect(scenario, &record.messages);
+        let open = (alerts.iter()).filter(|alert| alert.is_page() && alert.is_open(start));
+        let paged = open.fold(0, |all, alert| all | alert.hosts);
+        // A death that ends the service on its last hosts is an emergency, whatever else it is.
+        let deaths = alone.hosts_with(Fault::PowerOff) | alone.hosts_with(Fault::Shutdown);
+        let spared = *DATABASES & !lasting.hosts;
+        let is_comparable = services != 0
+            && lasting.times == 1
+            && lasting.hosts & !paged == 0
+            && lasting.end() >= alone.healed()
+            && alone.events.iter().all(is_unrelated)
+            && (spared == 0 || spared & !with_children(deaths) != 0)
+            // `min_up` counts the hosts on which every service works.
+            && scenario.settings.min_up.is_none()
+            && record.panic.is_none();
+        is_comparable.then_some(Self {
+            lasting,
+            alone,
+            start,
+        })
+    }
+
+    /// Compares the records of the whole scenario and of [`Self::alone`].
+    pub fn check(&self, both: &Record, alone: &Record) -> Option<Violation> {
+        if let Some(panic) = &alone.panic {
+            return Some(Promise::NoPanic.broken(alone.length, panic.replace('\n', " ")));
+        }
+        let pages = self.check_pages(both, alone);
+        pages.or_else(|| self.check_actions(both, alone))
+    }
+
+    /// Returns whether jitter can decide what happens at `time`, because a fault has just ended, or
+    /// more than `causes` have just begun.
+    fn is_close_call(&self, time: Seconds, causes: usize) -> bool {
+        let period = time.saturating_sub(DETECTION + JITTER).max(1)..=time + JITTER;
+        let changes = |now: Seconds, from: bool| {
+            let mut events = self.alone.events.iter();
+            events.any(|event| event.is_active(now - 1) == from && event.is_active(now) != from)
+        };
+        time + JITTER >= self.lasting.end()
+            || period.clone().any(|now| changes(now, true))
+            || period.filter(|&now| changes(now, false)).count() > causes
+    }
+
+    fn check_pages(&self, both: &Record, alone: &Record) -> Option<Violation> {
+        let records = [both, alone];
+        let alerts = records.map(|record| alerts::collect(&self.alone, &record.messages));
+        let is_of_later_fault = |alert: &&Alert<'_>| {
+            let services = alert.notice.services();
+            alert.is_page()
+                && alert.written >= self.start
+                && (services == 0 || services & !self.lasting.fault.services() != 0)
+        };
+        let [mut with, mut without]: [Vec<_>; 2] =
+            [0, 1].map(|play| alerts[play].iter().filter(is_of_later_fault).collect());
+        with.retain(|page| {
+            let twin = without.iter().position(|other| {
+                page.written.abs_diff(other.written) <= JITTER
+                    && Content::of(page) == Content::of(other)
+                    && self.report_same_actions([page, other], records)
+            });
+            twin.map(|twin| without.remove(twin)).is_none()
+        });
+        // After a first difference, the two plays have other histories.
+        let time = with.iter().chain(&without).map(|page| page.written).min()?;
+        let earlier = alerts[0].iter().filter(|alert| {
+            alert.is_page() && alert.hosts & *DATABASES != 0 && alert.written < time
+        });
+        if self.is_close_call(time, 1) || earlier.count() >= PAGES_BEFORE_BACKOFF {
+            return None;
+        }
+        let [with, without] = [with, without].map(|pages| {
+            pages.first().map_or("no page".into(), |page| {
+                let (time, notice) = (clock_time(page.written), page.notice);
+                format!("\"{}\" at {time} by {}", notice.summary, notice.rule)
+            })
+        });
+        let text = format!("after the lasting failure there is {with}, but alone {without}");
+        Some(Promise::Independence.broken(time, text))
+    }
+
+    /// Rules without `services` act on the lasting failure too, and are left out. So is an action
+    /// that races with the page.
+    fn report_same_actions(&self, pages: [&Alert<'_>; 2], records: [&Record; 2]) -> bool {
+        let is_near =
+            |time: Seconds| (pages.iter()).any(|page| page.written.abs_diff(time) <= JITTER);
+        let [one, other] = pages.map(|page| page.notice);
+        let mut restarters = Restarter::all().filter(|by| by.service().is_some());
+        let same_restarts = restarters.all(|by| {
+            let races = |record| restarts(record, by).iter().any(|run| is_near(run.0));
+            one.restarts(by) == other.restarts(by) || records.into_iter().any(races)
+        });
+        let drain_races = |record: &Record| {
+            let mut steps = (1..).zip(record.drained.windows(2));
+            steps.any(|(time, pair)| pair[0] != pair[1] && is_near(time))
+        };
+        let same_drains = self.alone.settings.balancer
+            || one.drained() == other.drained()
+            || records.into_iter().any(drain_races);
+        same_restarts && same_drains
+    }
+
+    /// Compares numbers of hosts, because jitter decides which ones get the slots of `at_most`.
+    fn check_actions(&self, both: &Record, alone: &Record) -> Option<Violation> {
+        if has(self.lasting.fault.services(), POSTGRES) {
+            return None;
+        }
+        let plays = [both, alone].map(|record| (record, restarts(record, Restarter::ServiceRule)));
+        let done = |now: Seconds| {
+            plays.each_ref().map(|(record, restarts)| {
+                let drained = record.drained.get(now as usize).copied().unwrap_or(0);
+                let restarted = restarts.iter().filter(|run| run.0 <= now).count();
+                (drained.count_ones(), restarted)
+            })
+        };
+        let differ = |now| done(now)[0] != done(now)[1];
+        let end = self.lasting.end().min(alone.length);
+        let time = (self.start..end.saturating_sub(DETECTION))
+            .find(|&time| (time..=time + DETECTION).all(differ))?;
+        let [with, without] = done(time + DETECTION);
+        (!self.is_close_call(time, 1)).then(|| {
+            let text = format!("drains and restarts are {with:?}, but alone {without:?}");
+            Promise::Independence.broken(time, text)
+        })
+    }
+}
