@@ -192,6 +192,12 @@ fn shared_failure_pages_once_drains_no_host_and_restarts_nothing() {
         status.contains("action drain is held back for 6 hosts of web: no host there is up"),
         "{status}"
     );
+    let page = shop.pages().concat();
+    assert!(
+        !(page + &status).contains(" drained"),
+        "{:?} {status}",
+        shop.pages()
+    );
     assert_eq!(
         (shop.drained().len(), shop.pages().len()),
         (0, 1),

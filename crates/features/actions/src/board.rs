@@ -7,6 +7,7 @@
 #[cfg(test)]
 mod api_tests;
 mod attempts;
+mod drains;
 pub mod effects;
 mod episode;
 pub mod log;

@@ -259,6 +259,9 @@ pub struct Incident {
     pub withdrawn: u32,
     /// The groups of all its members.
     pub groups: BTreeSet<String>,
+    /// For the kind `zombie`: the services that it has reported, on any of its hosts.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub services: BTreeSet<String>,
     /// The label values of all its members.
     pub values: LabelValues,
     /// Its first members.
@@ -341,6 +344,7 @@ impl Incident {
             recovered: None,
             withdrawn: 0,
             groups: BTreeSet::new(),
+            services: BTreeSet::new(),
             values: LabelValues::default(),
             members: Vec::new(),
             timeline: Vec::new(),

@@ -52,6 +52,7 @@ fn actions_are_listed_only_on_request_and_no_page_size_loses_one() {
                 target: "a".into(),
             },
             service: None,
+            deciding_services: Box::default(),
             rule: format!("r{id}"),
             method: ActionMethod::Command,
             step: ActionStep::Started,

@@ -22,6 +22,8 @@ pub(super) enum HostCount {
     Exact,
     /// Some hosts of the incident are no longer known.
     AtLeast,
+    /// The hosts took turns, and no more than these were drained at one time.
+    UpTo(usize),
 }
 
 /// The attempts of one rule, or those of the agents for one service.
@@ -120,12 +122,21 @@ impl<'a> Attempts<'a> {
         }
     }
 
+    /// Returns how many hosts it has drained.
+    pub fn drained(&self) -> usize {
+        match self.first.method {
+            ActionMethod::Drain => self.hosts.len().saturating_sub(self.failing.len()),
+            _ => 0,
+        }
+    }
+
     /// Says what was done. Counts above `max_exact` are given as "more than" that.
     pub fn text(&self, host_count: HostCount, max_exact: u32) -> String {
         let count_hosts = |count: usize| match host_count {
             HostCount::Omitted => String::new(),
             HostCount::Exact => hosts(count as u32),
             HostCount::AtLeast => format!("at least {}", hosts(count as u32)),
+            HostCount::UpTo(peak) => format!("up to {}", hosts(count.min(peak) as u32)),
         };
         let on_hosts = |count| match host_count {
             HostCount::Omitted => String::new(),
@@ -140,7 +151,7 @@ impl<'a> Attempts<'a> {
         let error = self.error.map(|error| format!(" ({error})"));
         let (rule, error) = (&self.first.rule, error.unwrap_or_default());
         if self.first.method == ActionMethod::Drain {
-            let drained = self.hosts.len().saturating_sub(self.failing.len());
+            let drained = self.drained();
             let done = format!("{} drained", count_hosts(drained));
             let failed = format!("rule {rule} failed{}{error}", on_hosts(self.failing.len()));
             return match (drained, self.has_failed()) {

@@ -179,11 +179,11 @@ impl ActionBoard {
             let entries = rule.of_target(target);
             effects.extend(entries.map(|entry| rule.describe(entry, &self.log)));
         }
-        let restarts = self.of_outage(target, 0, |action| {
-            let service = action.service.as_deref();
-            let service = service.filter(|_| action.method == ActionMethod::AgentRestart);
-            Some(down_since(service?)?..u64::MAX)
-        });
+        let since = |run: &[Arc<ActionRecord>]| {
+            let service = run[0].service.as_deref();
+            down_since(service.filter(|_| run[0].method == ActionMethod::AgentRestart)?)
+        };
+        let restarts = self.of_outage(target, since, |_| false).concat();
         let restarts = Attempts::of(restarts.iter().map(Arc::as_ref));
         effects.extend(restarts.iter().map(effect_of));
         effects
@@ -194,6 +194,16 @@ impl ActionBoard {
         self.effects.load().iter().any(|rule| {
             let mut entries = rule.of_target(&record.target);
             entries.any(|(subject, limit)| limit.is_none() && rule.is_about(subject, record))
+        })
+    }
+
+    /// Returns the limit that keeps the rule of a record from acting on its subject now.
+    pub(super) fn limit_on(&self, record: &ActionRecord) -> Option<RuleLimit> {
+        self.effects.load().iter().find_map(|rule| {
+            let mut entries = rule.of_target(&record.target);
+            entries
+                .find(|(subject, _)| rule.is_about(subject, record))?
+                .1
         })
     }
 

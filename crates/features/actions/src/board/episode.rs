@@ -4,11 +4,13 @@
 //! relapsed after a restart, the agent was faster than the monitor, or the host was drained for a
 //! deploy. So an action also counts if it was still in effect shortly before, and so on backwards,
 //! unless it belongs to an earlier incident of the host.
+//!
+//! Each service has its own story: an incident has no actions for the services of another one.
 
-use std::{collections::HashMap, ops::Range, sync::Arc};
+use std::{collections::HashMap, sync::Arc};
 
 use heartprobe_fleet::TargetId;
-use heartprobe_incidents::Incident;
+use heartprobe_incidents::{Incident, IncidentKind};
 use heartprobe_live::{
     action_reports::{ActionMethod, ActionStep},
     incidents::Incidents,
@@ -47,56 +49,104 @@ fn by_action(records: Records) -> Vec<Records> {
     actions
 }
 
+/// Returns the services that a run is about; none if it is about the whole host.
+fn services_of(run: &[Arc<ActionRecord>]) -> impl Iterator<Item = &str> {
+    // Any step may come from a monitor that does not record the deciding services.
+    let mut deciding = run.iter().map(|record| &*record.deciding_services);
+    let deciding = deciding.find(|services| !services.is_empty());
+    let deciding = deciding
+        .unwrap_or_default()
+        .iter()
+        .map(|service| &**service);
+    run[0].service.as_deref().into_iter().chain(deciding)
+}
+
+/// Returns whether a run can have been an attempt to mend an incident.
+fn is_related(run: &[Arc<ActionRecord>], incident: &Incident) -> bool {
+    let (headline, mut services) = (&incident.headline, services_of(run).peekable());
+    if services.peek().is_none() || headline.short_group().is_some() {
+        return true;
+    }
+    if let Some(failed) = &headline.service {
+        return services.any(|service| service == failed);
+    }
+    if headline.kind == IncidentKind::Zombie {
+        // A stored incident may not name its services.
+        return incident.services.is_empty()
+            || services.any(|service| incident.services.contains(service));
+    }
+    // A host takes all its services down. One that had failed before has its own incident, unless
+    // its failure is all that is known of the host.
+    let looping = incident
+        .crash_loop
+        .as_ref()
+        .map(|crashes| &*crashes.service);
+    let blamed = looping.or(incident.check.as_ref().map(|check| &*check.service));
+    let is_named = services.any(|service| Some(service) == blamed);
+    if headline.kind == IncidentKind::Flapping && looping.is_some() {
+        return is_named;
+    }
+    is_named
+        || run[0].method == ActionMethod::Drain
+        || run[0].time >= headline.since.saturating_sub(CLOCK_ERROR)
+}
+
 impl ActionBoard {
-    /// Returns the records of a host's actions that belong to an outage. `period` gives the time of
-    /// the outage, or `None` for an action that has nothing to do with it. An action that was over
-    /// by `earlier_end` belongs to an earlier incident.
+    /// Returns the runs of a host's actions that belong to an outage. `since` gives the beginning of
+    /// the outage, or `None` for a run that has nothing to do with it. A run that `is_claimed`
+    /// belongs to an earlier incident.
     pub(super) fn of_outage(
         &self,
         host: &TargetId,
-        earlier_end: u64,
-        period: impl Fn(&ActionRecord) -> Option<Range<u64>>,
-    ) -> Records {
+        since: impl Fn(&[Arc<ActionRecord>]) -> Option<u64>,
+        is_claimed: impl Fn(&[Arc<ActionRecord>]) -> bool,
+    ) -> Vec<Records> {
         let mut found = Vec::new();
         for action in by_action(self.log.of_target(host)) {
-            let Some(Range { mut start, end }) = period(&action[0]) else {
-                continue;
-            };
             let mut is_in_effect = self.is_in_effect(&action[0]);
-            let mut first = action.len();
+            let (mut earliest, first) = (u64::MAX, found.len());
             for run in runs(&action).rev() {
+                let is_over = !std::mem::take(&mut is_in_effect);
+                let Some(since) = since(run) else {
+                    continue;
+                };
                 let last = run[run.len() - 1].time;
-                let is_earlier = last <= earlier_end || last.saturating_add(RELAPSE) < start;
-                if !std::mem::take(&mut is_in_effect) && is_earlier {
+                let is_old = last.saturating_add(RELAPSE) < earliest.min(since);
+                if is_over && (is_old || is_claimed(run)) {
                     break;
                 }
-                start = start.min(run[0].time);
-                first -= run.len();
+                earliest = run[0].time;
+                found.push(run.to_vec());
             }
-            let records = action.into_iter().skip(first);
-            found.extend(records.filter(|record| record.time < end));
+            found[first..].reverse();
         }
         found
     }
 
-    /// Returns the records of the actions on an incident's hosts, oldest first.
+    /// Returns the records of the actions on an incident's hosts, oldest first. An action that began
+    /// before the recovery keeps its later steps, until the incident closes.
     pub(super) fn of_members(&self, incident: &Incident, others: &Incidents) -> Records {
         let headline = &incident.headline;
         let end = (headline.ended).map_or(u64::MAX, |end| end.saturating_add(CLOCK_ERROR));
-        let period = |action: &ActionRecord| {
-            let services = action.service.as_ref().zip(headline.service.as_ref());
-            let is_related = services.is_none_or(|(acted_on, failed)| acted_on == failed);
-            is_related.then_some(headline.since..end)
-        };
+        let recovered = incident.recovered.unwrap_or(end);
         let mut hosts = self.unnamed_members(incident, end);
         hosts.extend(incident.members.iter().cloned());
         hosts.sort_unstable();
         hosts.dedup();
-        let ends = earlier_ends(others, headline.since);
-        let records = hosts
-            .iter()
-            .flat_map(|host| self.of_outage(host, ends.get(host).copied().unwrap_or(0), period));
-        let mut records: Records = records.collect();
+        let earlier = earlier_outages(others, headline.since);
+        let runs = hosts.iter().flat_map(|host| {
+            let since = |run: &[Arc<ActionRecord>]| {
+                (run[0].time <= recovered && is_related(run, incident)).then_some(headline.since)
+            };
+            let is_claimed = |run: &[Arc<ActionRecord>]| {
+                earlier.get(host).into_iter().flatten().any(|outage| {
+                    Some(run[run.len() - 1].time) <= outage.headline.ended
+                        && is_related(run, outage)
+                })
+            };
+            self.of_outage(host, since, is_claimed)
+        });
+        let mut records: Records = runs.flatten().filter(|record| record.time < end).collect();
         records.sort_by_key(|record| record.time);
         records
     }
@@ -123,9 +173,9 @@ impl ActionBoard {
     }
 }
 
-/// Returns when the last outage of each host was closed, if that was shortly before `since`.
-fn earlier_ends(incidents: &Incidents, since: u64) -> HashMap<&TargetId, u64> {
-    let mut ends = HashMap::new();
+/// Returns the outages of each host that were closed shortly before `since`.
+fn earlier_outages(incidents: &Incidents, since: u64) -> HashMap<&TargetId, Vec<&Incident>> {
+    let mut outages = HashMap::<_, Vec<&Incident>>::new();
     for incident in incidents.ended() {
         let end = incident.headline.ended.unwrap_or_default();
         if end.saturating_add(RELAPSE) < since {
@@ -133,11 +183,11 @@ fn earlier_ends(incidents: &Incidents, since: u64) -> HashMap<&TargetId, u64> {
         }
         if end <= since && incident.headline.kind.is_outage() {
             for host in &incident.members {
-                ends.entry(host).or_insert(end);
+                outages.entry(host).or_default().push(incident);
             }
         }
     }
-    ends
+    outages
 }
 
 /// Returns whether an incident is about more than one host.

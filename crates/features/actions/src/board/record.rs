@@ -18,6 +18,9 @@ pub struct ActionRecord {
     /// The service, unless the action is about the whole host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service: Option<String>,
+    /// For the drain of a whole host: the services that decide about it, if the rule names any.
+    #[serde(default, skip_serializing_if = "<[_]>::is_empty")]
+    pub deciding_services: Box<[Box<str>]>,
     /// The name of the rule, or `on_failure` for an agent.
     pub rule: String,
     /// How it acts.

@@ -1,3 +1,5 @@
+mod stories;
+
 use std::sync::Arc;
 
 use heartprobe_fleet::{Class, Fleet, Group, Name, Target, TargetId};
@@ -41,6 +43,7 @@ fn record(name: &str, second: i64, method: ActionMethod, step: ActionStep) -> Ac
         time: SINCE.saturating_add_signed(1_000 * second),
         target: host(name),
         service: (method == AgentRestart).then(|| "app".to_owned()),
+        deciding_services: Box::default(),
         rule: rule.to_owned(),
         method,
         step,
@@ -62,6 +65,19 @@ fn outage_of(names: &[&str]) -> Incident {
         peak: names.len() as u32,
         ..incident("i")
     }
+}
+
+fn of_service(service: &str, mut incident: Incident) -> Incident {
+    (incident.headline.kind, incident.headline.service) =
+        (IncidentKind::Service, Some(service.into()));
+    incident
+}
+
+/// Has an incident recover at a second, and close five minutes later.
+fn closed(mut incident: Incident, second: i64) -> Incident {
+    let recovered = SINCE.saturating_add_signed(1_000 * second);
+    (incident.recovered, incident.headline.ended) = (Some(recovered), Some(recovered + 300_000));
+    incident
 }
 
 fn time_of_day(time: &str) -> String {
@@ -148,7 +164,8 @@ fn page_says_what_was_tried_for_its_host() {
         ),
     ];
     for (steps, expected) in cases {
-        assert_eq!(tried(&board(steps), &outage_of(&["a"])), expected);
+        let outage = of_service("app", outage_of(&["a"]));
+        assert_eq!(tried(&board(steps), &outage), expected);
         assert_eq!(tried(&board(steps), &outage_of(&["b"])), "");
     }
 }
@@ -200,7 +217,8 @@ fn old_drain_counts_only_if_it_lasted_into_the_outage() {
     assert_eq!(tried(&board, &outage), "drained at 03:26:40");
     drains(&board, &[]);
     board.log.add(record("a", 60, Drain, Ended));
-    assert_eq!(tried(&board, &outage), "drained at 03:26:40");
+    assert_eq!(tried(&board, &outage), "the drain ended at 04:27:40");
+    assert_eq!(tried(&board, &closed(outage, 60)), "drained at 03:26:40");
 }
 
 #[test]

@@ -14,6 +14,7 @@ use heartprobe_live::{
 use super::{
     ActionBoard,
     attempts::{Attempts, HostCount, MAX_EXACT},
+    drains,
     episode::has_several_hosts,
 };
 
@@ -41,7 +42,11 @@ impl ActionBoard {
             return None;
         }
         let records = self.of_members(incident, others);
-        let all = Attempts::of(records.iter().map(Arc::as_ref));
+        let (counted, ends) = match incident.headline.ended {
+            None => drains::without_ended(&records),
+            Some(_) => (records.iter().map(Arc::as_ref).collect(), Vec::new()),
+        };
+        let all = Attempts::of(counted.into_iter());
         let known = incident.members.len().max(incident.keys.len());
         let host_count = if !has_several_hosts(incident) {
             HostCount::Omitted
@@ -50,16 +55,32 @@ impl ActionBoard {
         } else {
             HostCount::AtLeast
         };
-        let texts = (all.iter()).map(|attempts| attempts.text(host_count, max_exact));
-        let latest = all.last()?;
+        let peak = drains::peak(&records);
+        let parts = all.iter().map(|attempts| {
+            let host_count = match host_count {
+                HostCount::Exact if attempts.drained() > peak => HostCount::UpTo(peak),
+                other => other,
+            };
+            let text = attempts.text(host_count, max_exact);
+            (attempts.last, attempts.runs, text)
+        });
+        let ended = ends.last().map(|last| {
+            let limit = ends.iter().find_map(|end| self.limit_on(end));
+            let text = drains::ended_text(has_several_hosts(incident), limit);
+            (last.time, 1, text)
+        });
+        let mut parts: Vec<_> = parts.chain(ended).collect();
+        parts.sort_by_key(|&(last, ..)| last);
+        let &(last, runs, _) = parts.last()?;
+        let texts: Vec<_> = parts.into_iter().map(|(.., text)| text).collect();
         Some(TriedSummary {
             tried: TriedActions {
-                text: texts.collect::<Vec<_>>().join("; "),
-                last: rfc3339(latest.last),
-                repeated: latest.runs > 1,
+                text: texts.join("; "),
+                last: rfc3339(last),
+                repeated: runs > 1,
             },
-            last: latest.last,
-            runs: latest.runs,
+            last,
+            runs,
         })
     }
 

@@ -112,6 +112,10 @@ impl<'a> RuleRecorder<'a> {
                 Subject::Target(_) => None,
                 Subject::Service(id) => Some(id.service.to_string()),
             },
+            deciding_services: match subject {
+                Subject::Target(_) => self.rule.scope.services.as_slice().into(),
+                Subject::Service(_) => Box::default(),
+            },
             rule: rule.to_string(),
             method: self.rule.action.method(),
             step,
@@ -146,6 +150,7 @@ pub fn of_agent(restart: AgentRestart) -> ActionRecord {
         time: restart.time,
         target: restart.service.target,
         service: Some(service),
+        deciding_services: Box::default(),
         rule: "on_failure".to_owned(),
         method: ActionMethod::AgentRestart,
         step,

@@ -78,3 +78,20 @@ fn service_of_a_host_that_returns_gets_its_time_to_start() {
         assert_eq!(pool.active(1), ["2"]);
     }
 }
+
+#[test]
+fn downtime_of_a_side_service_does_not_count_towards_the_wait() {
+    for mut rule in [balancer(), command(&[])] {
+        rule.wait = Duration::from_mins(1);
+        let mut pool = Pool::new(for_app(rule, &[Zombie]));
+        pool.set(2, [Zombie, Up]);
+        pool.set_side_service(2, Dead);
+        assert_eq!(pool.active(300), NOTHING);
+        // The verdict on the host keeps its time.
+        let dead = Verdict::new(Dead, &Cause::NoResult, pool.now);
+        let services = &pool.actor.live.published.service_verdicts;
+        services.set(ServiceIndex(2), dead);
+        assert_eq!(pool.active(59), NOTHING);
+        assert_eq!(pool.active(1), ["2"]);
+    }
+}

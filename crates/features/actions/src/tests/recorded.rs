@@ -64,3 +64,14 @@ fn host_that_dns_lists_again_is_not_called_drained() {
         [vec![Started, Ended], vec![]]
     );
 }
+
+#[test]
+fn drain_is_recorded_with_the_services_that_decide() {
+    let mut rule = balancer();
+    rule.scope.services = vec!["app".into()];
+    let mut pool = Pool::new(rule);
+    pool.set(0, [Zombie, Dead]);
+    pool.starts(1);
+    let records = ActionBoard::of(&pool.actor.live).log.of_target(&host(0));
+    assert_eq!(*records[0].deciding_services, ["app".into()]);
+}

@@ -328,6 +328,11 @@ fn show_changes(open: &mut OpenIncident, clock: Clock, time: u64, locale: &Local
     if open.recovered.is_none() || incident.headline.pattern == Pattern::Restarts {
         incident.eased = None;
     }
+    for service in open.services.values().flatten() {
+        if !incident.services.contains(service) {
+            incident.services.insert(service.clone());
+        }
+    }
     let keys = open.members.values().filter(|member| member.is_affected);
     let keys = keys.filter(|_| incident.headline.pattern != Pattern::Restarts);
     incident.keys = keys.map(|member| member.key).collect();

@@ -1,0 +1,131 @@
+//! An incident has the actions for its own services, up to its recovery.
+
+use heartprobe_incidents::CrashLoop;
+
+use super::*;
+
+const ALL: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
+
+/// Records a step of a drain by a rule with `services: [app]`.
+fn drain(board: &ActionBoard, name: &str, second: i64, step: ActionStep) {
+    board.log.add(ActionRecord {
+        deciding_services: ["app".into()].into(),
+        ..record(name, second, Drain, step)
+    });
+}
+
+fn rows(board: &ActionBoard, incident: &Incident) -> Vec<String> {
+    let rows = board.timeline(incident, &Incidents::default(), &Fleet::default());
+    rows.into_iter().map(|row| row.text).collect()
+}
+
+#[test]
+fn open_incident_counts_the_hosts_that_are_drained_now() {
+    let (board, incident) = (board(&[]), of_service("app", outage_of(&ALL)));
+    let drain_all = |names: &[&str], second, step| {
+        for name in names {
+            drain(&board, name, second, step);
+        }
+    };
+    drain_all(&ALL[..3], 1, Started);
+    assert_eq!(tried(&board, &incident), "3 hosts drained at 04:26:41");
+    drain_all(&ALL[..1], 2, Ended);
+    assert_eq!(tried(&board, &incident), "2 hosts drained at 04:26:41");
+    drain_all(&ALL[1..3], 3, Ended);
+    assert_eq!(tried(&board, &incident), "all drains ended at 04:26:43");
+
+    let held_back = ALL.map(|name| (Subject::Target(host(name)), Some(RuleLimit::NoneUp)));
+    let rule = RuleEffects::new("drain".into(), Drain, held_back.into());
+    board.effects.store(vec![rule.into()].into());
+    assert_eq!(
+        tried(&board, &incident),
+        "no host of the group is up, so all drains ended at 04:26:43"
+    );
+
+    drain_all(&ALL[3..], 100, Started);
+    assert_eq!(tried(&board, &incident), "3 hosts drained at 04:28:20");
+    drain_all(&ALL[3..], 101, Ended);
+    assert_eq!(
+        tried(&board, &closed(incident, 101)),
+        "up to 3 hosts drained at 04:28:20"
+    );
+}
+
+#[test]
+fn drain_belongs_to_the_services_that_its_rule_names_and_to_the_whole_host() {
+    let board = board(&[]);
+    drain(&board, "a", 1, Started);
+    let zombie = |services: [&str; 2]| {
+        let mut incident = outage_of(&["a"]);
+        incident.headline.kind = IncidentKind::Zombie;
+        incident.services = services.map(str::to_owned).into();
+        incident
+    };
+    for (incident, is_related) in [
+        (of_service("app", outage_of(&["a"])), true),
+        (of_service("logs", outage_of(&["a"])), false),
+        (zombie(["app", "worker"]), true),
+        (zombie(["logs", "worker"]), false),
+        (outage_of(&["a"]), true),
+    ] {
+        assert_eq!(tried(&board, &incident).contains("drained"), is_related);
+        assert_eq!(rows(&board, &incident).len(), usize::from(is_related));
+    }
+}
+
+#[test]
+fn action_after_the_recovery_does_not_count_but_the_end_of_an_earlier_one_does() {
+    let board = board(&[
+        (1, Drain, Started),
+        (62, Drain, Ended),
+        (100, Drain, Started),
+        (100, Command, Started),
+    ]);
+    let mut incident = closed(outage_of(&["a"]), 60);
+    assert_eq!(tried(&board, &incident), "drained at 04:26:41");
+    incident.headline.ended = None;
+    assert_eq!(
+        rows(&board, &incident),
+        ["drained by rule drain", "no longer drained by rule drain"]
+    );
+}
+
+#[test]
+fn dead_host_lacks_the_restarts_of_a_service_that_had_failed_before() {
+    let board = board(&[(-70, AgentRestart, Started), (-10, AgentRestart, Started)]);
+    let mut incident = outage_of(&["a"]);
+    assert_eq!(tried(&board, &incident), "");
+    board.log.add(ActionRecord {
+        service: Some("worker".into()),
+        ..record("a", 60, Command, Started)
+    });
+    assert_eq!(
+        rows(&board, &incident),
+        ["worker: rule restart runs its command"]
+    );
+    // A host without pings is down whenever its only service is.
+    incident.crash_loop = Some(CrashLoop {
+        service: "app".into(),
+        failures: 3,
+        millis: 70_000,
+    });
+    assert!(tried(&board, &incident).starts_with("the agent restarted app twice"));
+}
+
+#[test]
+fn closed_incident_of_another_service_takes_no_restarts_away() {
+    let live = sample().live;
+    let board = ActionBoard::attach(&live);
+    for second in [-90, 60] {
+        board.log.add(record("a", second, AgentRestart, Started));
+    }
+    for (service, times) in [("logs", "twice"), ("app", "once")] {
+        let earlier = closed(of_service(service, outage_of(&["a"])), -350);
+        live.incidents.publish(Vec::new(), vec![earlier.into()]);
+        let report = live.incident_report(&of_service("app", outage_of(&["a"])));
+        assert_eq!(
+            report.tried.unwrap().text,
+            format!("the agent restarted app {times}")
+        );
+    }
+}
