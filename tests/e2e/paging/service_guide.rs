@@ -50,9 +50,15 @@ fn deadlock_is_drained_and_restarted_without_a_page_and_runs_no_job() {
     assert!(shop.hosts[1].runs_job());
     assert_eq!(shop.restarted(), ["web-2"]);
     assert_eq!(shop.pages(), NONE);
-    let history = shop.run_on_monitor("heartprobe events --target web-2 --actions");
-    let steps = ["drained by rule drain", "rule restart runs its command"];
-    assert!(steps.iter().all(|step| history.contains(step)), "{history}");
+    let steps = [
+        "drained by rule drain",
+        "rule restart runs its command",
+        "has finished (restarted)",
+    ];
+    shop.until("the history has all steps", |shop| {
+        let history = shop.run_on_monitor("heartprobe events --target web-2 --actions");
+        steps.iter().all(|step| history.contains(step))
+    });
 }
 
 #[test]
@@ -181,8 +187,8 @@ fn shared_failure_pages_once_drains_no_host_and_restarts_nothing() {
     let mut shop = play(ShopEvent::SharedFailure);
     shop.until("a page", |shop| !shop.pages().is_empty());
     shop.until("the script skips a host", |shop| {
-        shop.log()
-            .contains("not restarted: the application responds with status 200")
+        let line = "not restarted: the application responds with status 200";
+        shop.log().contains(line) && shop.status().contains(&format!("(last output: {line})"))
     });
     assert!(!eventually(Duration::from_secs(3), || !shop
         .restarted()
@@ -218,7 +224,7 @@ fn host_in_a_window_serves_again_when_the_other_fails() {
     // This is what nginx answers for a dead application.
     shop.set(1, Mode::Failing(502));
     let restart = "HEARTPROBE_ADDRESS=192.0.2.12 restart-app";
-    assert_eq!(shop.run_on_monitor(restart), "");
+    assert_eq!(shop.run_on_monitor(restart).trim(), "restarted");
     assert_eq!(shop.restarted(), ["web-2"]);
     until_drained(&shop, &["web-1"]);
     assert!(shop.status().contains("up but drained: web-1\n"));

@@ -136,6 +136,7 @@ impl ActionRule {
             start: Vec::new(),
             end: Vec::new(),
             timeout: Duration::ZERO,
+            shows_output: false,
         };
         Self::sample(
             name,

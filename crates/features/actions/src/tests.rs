@@ -155,6 +155,7 @@ fn restart_rule() -> Arc<ActionRule> {
             start: Vec::new(),
             end: Vec::new(),
             timeout: Duration::ZERO,
+            shows_output: false,
         }),
     })
 }

@@ -31,6 +31,8 @@ pub enum ActionStep {
     Repeated,
     /// An attempt to start or to end it failed.
     Failed,
+    /// A command with `show_output` has exited with 0.
+    Finished,
     /// The rule no longer acts, or the agent's restart has finished.
     Ended,
     /// A step of a later release.

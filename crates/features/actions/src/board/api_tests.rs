@@ -57,6 +57,7 @@ fn actions_are_listed_only_on_request_and_no_page_size_loses_one() {
             method: ActionMethod::Command,
             step: ActionStep::Started,
             error: None,
+            output: None,
         });
     }
     let all_pages = |query: &str| {

@@ -39,6 +39,8 @@ pub(super) struct Attempts<'a> {
     /// The hosts whose latest attempt has failed.
     failing: HashSet<&'a TargetId>,
     error: Option<&'a str>,
+    /// The last lines of the two latest runs that are over, the latest first.
+    outputs: [Option<&'a str>; 2],
     /// When the last attempt began.
     pub last: u64,
 }
@@ -82,6 +84,7 @@ impl<'a> Attempts<'a> {
             failures: 0,
             failing: HashSet::new(),
             error: None,
+            outputs: [None; 2],
             last: first.time,
         }
     }
@@ -106,6 +109,10 @@ impl<'a> Attempts<'a> {
                 self.failures += 1;
                 self.failing.insert(&record.target);
                 self.error = record.error.as_deref();
+                self.outputs = [record.output.as_deref(), self.outputs[0]];
+            }
+            ActionStep::Finished if !self.ended.contains(&subject) => {
+                self.outputs = [record.output.as_deref(), self.outputs[0]];
             }
             ActionStep::Ended if record.method != ActionMethod::AgentRestart => {
                 self.ended.insert(subject);
@@ -130,7 +137,8 @@ impl<'a> Attempts<'a> {
         }
     }
 
-    /// Says what was done. Counts above `max_exact` are given as "more than" that.
+    /// Says what was done. Counts above `max_exact` are given as "more than" that, and the text then
+    /// stops changing.
     pub fn text(&self, host_count: HostCount, max_exact: u32) -> String {
         let count_hosts = |count: usize| match host_count {
             HostCount::Omitted => String::new(),
@@ -148,12 +156,23 @@ impl<'a> Attempts<'a> {
             _ if count > max_exact => format!("more than {max_exact} times"),
             _ => format!("{} times", number(count)),
         };
-        let error = self.error.map(|error| format!(" ({error})"));
-        let (rule, error) = (&self.first.rule, error.unwrap_or_default());
+        // A line with a timestamp differs in each run.
+        let [output, previous] = self.outputs;
+        let output = output.filter(|_| self.runs <= max_exact || output == previous);
+        let details = match (self.error, output) {
+            (Some(error), Some(output)) => format!(" ({error}; last output: {output})"),
+            (Some(error), None) => format!(" ({error})"),
+            (None, Some(output)) => format!(" (last output: {output})"),
+            (None, None) => String::new(),
+        };
+        let rule = &self.first.rule;
         if self.first.method == ActionMethod::Drain {
             let drained = self.drained();
             let done = format!("{} drained", count_hosts(drained));
-            let failed = format!("rule {rule} failed{}{error}", on_hosts(self.failing.len()));
+            let failed = format!(
+                "rule {rule} failed{}{details}",
+                on_hosts(self.failing.len())
+            );
             return match (drained, self.has_failed()) {
                 (_, false) => done.trim_start().to_owned(),
                 (0, true) => failed,
@@ -175,9 +194,9 @@ impl<'a> Attempts<'a> {
             ),
         };
         match self.failures {
-            0 => done,
-            failures if failures >= self.runs => format!("{failed}{error}"),
-            failures => format!("{done} and failed {}{error}", times(failures)),
+            0 => done + &details,
+            failures if failures >= self.runs => format!("{failed}{details}"),
+            failures => format!("{done} and failed {}{details}", times(failures)),
         }
     }
 }

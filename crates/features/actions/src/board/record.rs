@@ -30,6 +30,9 @@ pub struct ActionRecord {
     /// Why it failed, if that is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
+    /// The last line that a command with `show_output` has printed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub output: Option<Box<str>>,
 }
 
 impl ActionRecord {
@@ -47,7 +50,7 @@ impl ActionRecord {
     /// Says what happened, without naming the host or the service.
     pub fn text(&self) -> String {
         use ActionMethod::{AgentRestart, Command, Drain, Webhook};
-        use ActionStep::{Ended, Failed, Repeated, Started};
+        use ActionStep::{Ended, Failed, Finished, Repeated, Started};
 
         let rule = &self.rule;
         let text = match (self.method, self.step) {
@@ -58,15 +61,15 @@ impl ActionRecord {
             (Drain, Ended) => format!("no longer drained by rule {rule}"),
             (Command, Started) => format!("rule {rule} runs its command"),
             (Command, Repeated) => format!("rule {rule} runs its command again"),
+            (Command, Finished) => format!("the command of rule {rule} has finished"),
             (Webhook, Started) => format!("rule {rule} calls its webhook"),
             (Webhook, Repeated) => format!("rule {rule} calls its webhook again"),
             (_, Failed) => format!("rule {rule} failed"),
             (_, Ended) => format!("rule {rule} ends its action"),
             _ => format!("rule {rule} acts"),
         };
-        match &self.error {
-            Some(error) => format!("{text}: {error}"),
-            None => text,
-        }
+        let error = self.error.iter().map(|error| format!(": {error}"));
+        let output = self.output.iter().map(|output| format!(" ({output})"));
+        [text].into_iter().chain(error).chain(output).collect()
     }
 }

@@ -48,6 +48,7 @@ fn record(name: &str, second: i64, method: ActionMethod, step: ActionStep) -> Ac
         method,
         step,
         error: (step == Failed && method != AgentRestart).then(|| "exit 255".to_owned()),
+        output: None,
     }
 }
 

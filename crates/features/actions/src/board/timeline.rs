@@ -30,6 +30,7 @@ impl TimelineRow<'_> {
         let first = self.first;
         (&first.rule, first.method, first.step) == (&record.rule, record.method, record.step)
             && (&first.service, &first.error) == (&record.service, &record.error)
+            && first.output == record.output
             && self.hosts.last() != Some(&&record.target)
             && first.target != record.target
     }

@@ -34,7 +34,7 @@ keys!(AgentCheckKeys: listen, overloaded_weight);
 keys!(DnsKeys: listen, zone, ttl);
 keys!(HaproxyKeys: socket, server);
 keys!(FileKeys: path, template, values, reload);
-keys!(CommandKeys: start, end, timeout);
+keys!(CommandKeys: start, end, timeout, show_output);
 
 /// The built-in templates.
 const TEMPLATES: [(&str, &str); 3] = [
@@ -181,6 +181,7 @@ fn read_command(field: &Field<'_>) -> Option<Action> {
         start: read_argv(&keys.start),
         end: read_argv(&keys.end),
         timeout: keys.timeout.duration(&TIMEOUTS).unwrap_or(TIMEOUT),
+        shows_output: keys.show_output.switch().unwrap_or(false),
     }))
 }
 

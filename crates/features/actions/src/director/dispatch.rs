@@ -106,6 +106,7 @@ impl Director {
                     .or_default()
                     .clone(),
                 inherited: runner.orders.inherited(&subjects[0]),
+                ..DeliveryContext::default()
             },
             _ => DeliveryContext::default(),
         };
@@ -124,7 +125,8 @@ impl Director {
             };
             let error = why_undelivered(&result);
             for event in &events {
-                recorder.result(&event.subject(), event.action, error);
+                let last_line = context.last_line.get().map(String::as_str);
+                recorder.result_with_output(&event.subject(), event.action, error, last_line);
             }
             result
         });

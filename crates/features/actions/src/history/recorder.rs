@@ -76,6 +76,19 @@ impl<'a> RuleRecorder<'a> {
 
     /// Notes how an attempt has ended. A success needs a record only if the last one is a failure.
     pub fn result(&self, subject: &Subject, phase: ActionPhase, error: Option<&str>) {
+        self.result_with_output(subject, phase, error, None);
+    }
+
+    /// Works like [`Self::result`]. A command with a `last_line` gets a record even if that line is
+    /// empty, so that an earlier run's line does not pass for its own.
+    pub fn result_with_output(
+        &self,
+        subject: &Subject,
+        phase: ActionPhase,
+        error: Option<&str>,
+        last_line: Option<&str>,
+    ) {
+        let output = last_line.filter(|line| !line.is_empty()).map(Box::from);
         let success = self.record(subject, step_of(phase));
         let known = self.log.of_target(subject.target());
         let last = known
@@ -85,10 +98,19 @@ impl<'a> RuleRecorder<'a> {
         match error {
             Some(error) if !has_failed => self.add(ActionRecord {
                 error: Some(error.chars().take(MAX_ERROR).collect()),
+                output,
                 ..self.record(subject, ActionStep::Failed)
             }),
-            None if has_failed => self.add(success),
-            _ => {}
+            Some(_) => {}
+            None => {
+                if has_failed {
+                    self.add(success);
+                }
+                if last_line.is_some() {
+                    let finished = self.record(subject, ActionStep::Finished);
+                    self.add(ActionRecord { output, ..finished });
+                }
+            }
         }
     }
 
@@ -120,6 +142,7 @@ impl<'a> RuleRecorder<'a> {
             method: self.rule.action.method(),
             step,
             error: None,
+            output: None,
         }
     }
 
@@ -155,5 +178,6 @@ pub fn of_agent(restart: AgentRestart) -> ActionRecord {
         method: ActionMethod::AgentRestart,
         step,
         error: None,
+        output: None,
     }
 }

@@ -1,5 +1,7 @@
 //! Runs a program when a rule begins to act on a target, and another one when it ends.
 
+mod last_line;
+
 use std::{process::Stdio, sync::Arc, time::Duration};
 
 use heartprobe_os::{
@@ -10,6 +12,7 @@ use heartprobe_os::{
 use heartprobe_verdicts::cause::CauseKind;
 use tokio::{io::AsyncWriteExt as _, process::Command, time::timeout};
 
+use self::last_line::LastLine;
 use crate::{
     ActionError, ActionEvent, ActionPhase, DeliveryContext, DeliveryError, ReportedState,
     kinds::kind::{ActionKind, OrderPolicy, Task},
@@ -34,6 +37,8 @@ pub struct ActionCommand {
     pub end: Vec<String>,
     /// After this time, the program and its child processes are killed.
     pub timeout: Duration,
+    /// Whether the history keeps the last line that the program prints.
+    pub shows_output: bool,
 }
 
 impl ActionKind for ActionCommand {
@@ -55,10 +60,15 @@ impl ActionKind for ActionCommand {
     fn deliver<'a>(
         &'a self,
         event: &'a ActionEvent,
-        _: &'a DeliveryContext,
+        context: &'a DeliveryContext,
     ) -> Task<'a, Result<AdminState, DeliveryError>> {
         Box::pin(async move {
-            let result = self.carry_out(event).await;
+            let has_output = self.shows_output && !self.argv(event).is_empty();
+            let last_line = has_output.then(LastLine::default);
+            let result = self.carry_out(event, last_line.as_ref()).await;
+            if let Some(line) = last_line {
+                context.last_line.get_or_init(|| line.text());
+            }
             result
                 .map(|()| AdminState::Ready)
                 .map_err(DeliveryError::transient)
@@ -79,7 +89,11 @@ impl ActionCommand {
     ///
     /// # Errors
     /// If the program cannot be run, fails, or takes too long.
-    async fn carry_out(&self, event: &ActionEvent) -> Result<(), ActionError> {
+    async fn carry_out(
+        &self,
+        event: &ActionEvent,
+        last_line: Option<&LastLine>,
+    ) -> Result<(), ActionError> {
         // Texts and numbers alone always have a JSON form.
         let json = serde_json::to_vec(event).unwrap_or_default();
         let name = format!("{} {}", event.rule, event.target);
@@ -89,6 +103,7 @@ impl ActionCommand {
             &json,
             &name,
             self.timeout,
+            last_line,
         )
         .await
     }
@@ -105,6 +120,7 @@ pub(crate) async fn run(
     input: &[u8],
     name: &str,
     longest: Duration,
+    last_line: Option<&LastLine>,
 ) -> Result<(), ActionError> {
     let Some((program, arguments)) = argv.split_first() else {
         return Ok(());
@@ -122,13 +138,18 @@ pub(crate) async fn run(
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());
-    let running = RunningCommand::start(&mut command);
-    let mut running = running.map_err(|error| ActionError::Spawn(program.clone(), error))?;
+    let cannot_run = |error| ActionError::Spawn(program.clone(), error);
+    let name = format!("action {name}");
+    let joined = last_line.map(|line| line.follow(&mut command, name.clone()));
+    let joined = joined.transpose().map_err(cannot_run)?;
+    let mut running = RunningCommand::start(&mut command).map_err(cannot_run)?;
+    // It holds the write end of the joined pipe.
+    drop(command);
     let stdin = running.child.stdin.take();
     let stdout = running.child.stdout.take();
     let stderr = running.child.stderr.take();
-    let name = format!("action {name}");
     let readers = [
+        joined.map(tokio::spawn),
         stdout.map(|pipe| tokio::spawn(log_output(name.clone(), pipe))),
         stderr.map(|pipe| tokio::spawn(log_output(name, pipe))),
     ];
@@ -238,6 +259,7 @@ mod tests {
             start: ["sh", "-c", script].map(str::to_owned).into(),
             end: Vec::new(),
             timeout,
+            shows_output: false,
         }
     }
 
@@ -251,7 +273,7 @@ mod tests {
         );
         let mut event = order();
         shell(&script, Duration::from_secs(20))
-            .carry_out(&event)
+            .carry_out(&event, None)
             .await
             .unwrap();
         let told = fs::read_to_string(file).unwrap();
@@ -261,12 +283,31 @@ mod tests {
         event.action = ActionPhase::End;
         let fails = shell("exit 3", Duration::from_secs(20));
         fails
-            .carry_out(&event)
+            .carry_out(&event, None)
             .await
             .expect("nothing is run at the end");
         event.action = ActionPhase::Start;
-        let error = fails.carry_out(&event).await.unwrap_err();
+        let error = fails.carry_out(&event, None).await.unwrap_err();
         assert_eq!(error.to_string(), "sh failed: exit status: 3");
+    }
+
+    #[tokio::test]
+    async fn last_line_of_either_stream_is_kept_only_on_request() {
+        for (script, shows_output, expected) in [
+            ("echo secret", false, None),
+            ("true", true, Some("")),
+            ("echo warning >&2; echo declined", true, Some("declined")),
+            ("seq 5000; echo denied >&2; exit 255", true, Some("denied")),
+        ] {
+            let command = ActionCommand {
+                shows_output,
+                ..shell(script, Duration::from_secs(20))
+            };
+            let context = DeliveryContext::default();
+            let result = command.deliver(&order(), &context).await;
+            assert_eq!(result.is_err(), script.contains("exit"));
+            assert_eq!(context.last_line.get().map(String::as_str), expected);
+        }
     }
 
     #[tokio::test]
@@ -280,7 +321,7 @@ mod tests {
         for (end, timeout) in [("true", 20_000), ("sleep 100", 300)] {
             let script = format!("sleep 100 & echo $! >{}; {end}", file.display());
             let result = shell(&script, Duration::from_millis(timeout))
-                .carry_out(&order())
+                .carry_out(&order(), None)
                 .await;
             assert_eq!(result.is_ok(), end == "true", "{result:?}");
             let pid = fs::read_to_string(&file).unwrap();

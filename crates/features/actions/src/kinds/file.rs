@@ -199,6 +199,10 @@ impl RenderedFile {
         }
     }
 
+    async fn run_reload(&self, rule: &str) -> Result<(), ActionError> {
+        command::run(&self.reload, Vec::new(), &[], rule, MAX_RELOAD, None).await
+    }
+
     /// Keeps the file up to date until this is dropped. After its rule was removed, everyone is in service in the last version.
     pub(crate) async fn follow(self, context: ServerContext) {
         let ServerContext {
@@ -281,7 +285,7 @@ impl RenderedFile {
             needs_reload |= matches!(updated, Ok(true));
             let mut result = updated.map(drop);
             if needs_reload && result.is_ok() {
-                result = command::run(&this.reload, Vec::new(), &[], &rule.name, MAX_RELOAD).await;
+                result = this.run_reload(&rule.name).await;
                 needs_reload = result.is_err();
                 sleep(WRITE_INTERVAL).await;
             }

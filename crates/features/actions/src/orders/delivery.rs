@@ -2,7 +2,7 @@
 
 use std::{
     fmt::Display,
-    sync::Arc,
+    sync::{Arc, OnceLock},
     time::{Duration, SystemTime},
 };
 
@@ -11,13 +11,15 @@ use jiff::fmt::rfc2822::DateTimeParser;
 
 use crate::{kinds::haproxy::ServerStates, orders::shared_orders::AdminState};
 
-/// What earlier attempts have found out about the receiver.
+/// What attempts find out about the receiver.
 #[derive(Debug, Default)]
 pub struct DeliveryContext {
     /// The servers of its HAProxy that this process acts on.
     pub servers: Arc<ServerStates>,
     /// The operator's state of the server, if another process has begun the action and may have set the present state.
     pub inherited: Option<AdminState>,
+    /// The last line of a command with `show_output`, once it has run.
+    pub last_line: OnceLock<String>,
 }
 
 /// A failed attempt to deliver an order.

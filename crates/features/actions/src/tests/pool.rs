@@ -50,6 +50,7 @@ pub fn command(end: &[&str]) -> ActionRule {
         start: vec!["restart".into()],
         end: end.iter().map(ToString::to_string).collect(),
         timeout: Duration::ZERO,
+        shows_output: false,
     }))
 }
 

@@ -129,3 +129,45 @@ fn closed_incident_of_another_service_takes_no_restarts_away() {
         );
     }
 }
+
+#[test]
+fn page_has_the_last_line_of_the_latest_run() {
+    let (live, incident) = (sample().live, outage_of(&["a"]));
+    let board = ActionBoard::attach(&live);
+    let run = |minute: i64, result, output: Option<&str>| {
+        let step = if minute == 1 { Started } else { Repeated };
+        board.log.add(record("a", 60 * minute, Command, step));
+        board.log.add(ActionRecord {
+            output: output.map(Box::from),
+            ..record("a", 60 * minute + 1, Command, result)
+        });
+        live.incident_report(&incident).tried.unwrap().text
+    };
+    assert_eq!(
+        run(1, ActionStep::Finished, Some("not restarted")),
+        "rule restart ran once (last output: not restarted)"
+    );
+    assert_eq!(run(2, ActionStep::Finished, None), "rule restart ran twice");
+    assert_eq!(
+        run(3, Failed, Some("denied")),
+        "rule restart ran 3 times and failed once (exit 255; last output: denied)"
+    );
+    let rows = rows(&board, &incident);
+    assert_eq!(
+        [&rows[1], &rows[5]],
+        [
+            "the command of rule restart has finished (not restarted)",
+            "rule restart failed: exit 255 (denied)"
+        ]
+    );
+    let series = |minute, output: &str| {
+        run(minute, ActionStep::Finished, Some(output));
+        live.alert_text(&incident)
+    };
+    let texts: Vec<_> = (4..9).map(|at| series(at, &at.to_string())).collect();
+    assert_eq!(
+        texts[2], texts[4],
+        "a changing line makes no endless series"
+    );
+    assert!(series(9, "8").ends_with("last output: 8)"));
+}
