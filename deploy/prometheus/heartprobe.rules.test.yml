@@ -596,6 +596,16 @@ tests:
       - {expr: *firing, eval_time: 15m, exp_samples: *HeartprobeActionLimited}
       - {expr: *firing, eval_time: 18m}
 
+  - name: HeartprobeActionLimited does not count the hosts of a group in which none is up
+    interval: 30s
+    input_series:
+      - {series: 'heartprobe_monitor_fit{instance="a", job="heartprobe"}', values: '1x10000'}
+      - {series: 'heartprobe_action_left_alone{instance="a", job="heartprobe", rule="drain", limit="at_most"}', values: '6x20 7x20'}
+      - {series: 'heartprobe_action_failing_open{instance="a", job="heartprobe", rule="drain"}', values: '6x41'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 10m}
+      - {expr: *firing, eval_time: 15m, exp_samples: *HeartprobeActionLimited}
+
   - name: HeartprobeActionFailing
     interval: 30s
     input_series:

@@ -437,7 +437,10 @@ groups:
 
       - alert: HeartprobeActionLimited
         expr: |
-          max by (rule) (heartprobe_action_left_alone{limit="at_most"}) > 0
+          max by (rule) (
+            heartprobe_action_left_alone{limit="at_most"} - ignoring (limit) heartprobe_action_failing_open
+            or ignoring (limit) heartprobe_action_left_alone{limit="at_most"}
+          ) > 0
         for: 1m
         keep_firing_for: 5m
         labels: {severity: warning}

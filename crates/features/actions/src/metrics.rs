@@ -31,6 +31,7 @@ pub struct ActionMetrics {
     active: IntGaugeVec,
     waiting: IntGaugeVec,
     left_alone: IntGaugeVec,
+    failing_open: IntGaugeVec,
     orders: IntCounterVec,
     suspended: IntGaugeVec,
 }
@@ -62,6 +63,11 @@ impl ActionMetrics {
                 "Targets that a rule would act on if its limits allowed it.",
                 &["rule", "limit"],
             ),
+            failing_open: gauges(
+                "heartprobe_action_failing_open",
+                "Targets that a rule leaves in service because no host of their group is up.",
+                &["rule"],
+            ),
             suspended: gauges(
                 "heartprobe_actions_suspended",
                 "1 while no rule acts for this reason.",
@@ -76,7 +82,7 @@ impl ActionMetrics {
         for result in ["done", "failed", "given-up", "dropped", "refused"] {
             self.orders.with_label_values(&[rule, result]);
         }
-        self.show(rule, [0; 4]);
+        self.show(rule, [0; 5]);
     }
 
     /// Removes the series of a rule.
@@ -84,13 +90,17 @@ impl ActionMetrics {
         // What is not there need not be removed.
         let _ = self.active.remove_label_values(&[rule]);
         let _ = self.waiting.remove_label_values(&[rule]);
+        let _ = self.failing_open.remove_label_values(&[rule]);
         for limit in ["at_most", "per_minute"] {
             let _ = self.left_alone.remove_label_values(&[rule, limit]);
         }
     }
 
     /// Sets how many targets a rule acts on, how many of them have pending orders, and how many `at_most` and `per_minute` skip.
-    pub fn show(&self, rule: &str, [active, waiting, share, rate]: [usize; 4]) {
+    /// The last figure is the part of `at_most` in groups without a host that is up.
+    pub fn show(&self, rule: &str, [active, waiting, share, rate, none_up]: [usize; 5]) {
+        let failing_open = self.failing_open.with_label_values(&[rule]);
+        failing_open.set(none_up as i64);
         self.active.with_label_values(&[rule]).set(active as i64);
         self.waiting.with_label_values(&[rule]).set(waiting as i64);
         for (limit, count) in [("at_most", share), ("per_minute", rate)] {

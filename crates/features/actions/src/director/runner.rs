@@ -237,16 +237,17 @@ impl RuleRunner {
     }
 
     /// Returns how many targets it acts on, how many of these wait for it, and how many each limit skips.
-    pub fn figures(&self, overview: &Overview<'_>) -> [usize; 4] {
+    pub fn figures(&self, overview: &Overview<'_>) -> [usize; 5] {
         if self.rule.trigger != Trigger::Verdicts {
             return [
                 self.orders.started().count(),
                 self.orders.waiting().count(),
                 0,
                 0,
+                0,
             ];
         }
-        let [share, rate] = self.verdicts.skipped();
+        let [share, rate, none_up] = self.verdicts.skipped();
         // Waiting for the end of a maintenance, or for a flapping host to settle, needs no attention.
         let waiting = self.orders.waiting().filter(|subject| {
             let newest = self.orders.newest(subject);
@@ -255,7 +256,13 @@ impl RuleRunner {
                     .find(subject)
                     .is_some_and(|known| self.rule.may_begin(&known))
         });
-        [self.verdicts.active().len(), waiting.count(), share, rate]
+        [
+            self.verdicts.active().len(),
+            waiting.count(),
+            share,
+            rate,
+            none_up,
+        ]
     }
 
     /// Returns a sentence for each of its limits that holds an action back.

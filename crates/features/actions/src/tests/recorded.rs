@@ -75,3 +75,14 @@ fn drain_is_recorded_with_the_services_that_decide() {
     let records = ActionBoard::of(&pool.actor.live).log.of_target(&host(0));
     assert_eq!(*records[0].deciding_services, ["app".into()]);
 }
+
+#[test]
+fn figures_tell_the_limit_from_a_group_without_a_host_that_is_up() {
+    let mut pool = Pool::new(balancer());
+    for (failed, expected) in [(0..2, [1, 0, 1, 0, 0]), (2..SIZE, [0, 0, 6, 0, 6])] {
+        failed.for_each(|host| pool.set(host, [Zombie, Dead]));
+        pool.starts(1);
+        let figures = pool.actor.runner.figures(&pool.actor.live.overview());
+        assert_eq!(figures, expected);
+    }
+}

@@ -36,8 +36,9 @@ pub struct VerdictWatch {
     coverage: Option<RuleCoverage>,
     /// The groups that have reached `at_most`, each with whether none of its hosts is up.
     full: BTreeMap<Arc<str>, bool>,
-    /// How many subjects are skipped because of `at_most` and `per_minute`.
-    skipped: [usize; 2],
+    /// How many subjects are skipped because of `at_most` and `per_minute`, and how many of the
+    /// first because no host is up.
+    skipped: [usize; 3],
     /// The same for people. Followers have these too.
     pub limit_notes: Vec<String>,
     /// The subjects of the last decision, for readers; `None` before it, and in a dry run.
@@ -57,7 +58,7 @@ impl VerdictWatch {
             fleet: Arc::default(),
             coverage: None,
             full: BTreeMap::new(),
-            skipped: [0; 2],
+            skipped: [0; 3],
             limit_notes: Vec::new(),
             effects: None,
             drained: BTreeSet::new(),
@@ -96,7 +97,7 @@ impl VerdictWatch {
         next
     }
 
-    pub const fn skipped(&self) -> [usize; 2] {
+    pub const fn skipped(&self) -> [usize; 3] {
         self.skipped
     }
 
@@ -168,16 +169,19 @@ impl VerdictWatch {
         self.effects = (!rule.dry_run).then(|| self.effects_of(rule, &decision).into());
         if wait.is_none() {
             self.full.clear();
-            self.skipped = [0; 2];
+            self.skipped = [0; 3];
             return None;
         }
         if matches!(self.decider, Decider::Balancer(_)) {
             let out = (self.active().iter()).filter(|subject| !self.is_listed(rule, subject));
             self.record_drained(rule, overview, out.cloned().collect());
         }
+        let held_back = decision.held_back.iter();
+        let none_up = held_back.filter(|(_, limit)| *limit == RuleLimit::NoneUp);
         self.skipped = [
             decision.over_at_most.values().sum(),
             decision.over_per_minute,
+            none_up.count(),
         ];
         Some(decision)
     }
