@@ -1,4 +1,4 @@
-//! Actions: what happens outside of heartprobe when a verdict changes. See `docs/actions.md`.
+//! Actions: what happens outside of heartprobe when a verdict changes. See `docs/reference/actions.md`.
 //!
 //! An *order* is one start or end of an action, queued until it is delivered. `Director::poll` in
 //! `director.rs` is one pass from verdicts and incidents to deliveries. Each part is a folder:

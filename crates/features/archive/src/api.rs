@@ -57,7 +57,7 @@ pub(crate) fn router(readers: CurrentReaders) -> Router<Arc<WebState>> {
 }
 
 fn configured(readers: &CurrentReaders) -> Result<Arc<Readers>, Problem> {
-    let none = "this monitor has no archive; add the key archive to its configuration, see docs/archive.md";
+    let none = "this monitor has no archive; add the key archive to its configuration, see docs/reference/archive.md";
     readers
         .borrow()
         .clone()

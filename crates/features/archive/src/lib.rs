@@ -1,4 +1,4 @@
-//! The archive: one history of many clusters in PostgreSQL. `docs/archive.md` describes it.
+//! The archive: one history of many clusters in PostgreSQL. `docs/reference/archive.md` describes it.
 //!
 //! The leader of each cluster writes its counts, incidents, outages and daily sums. The local history is the queue, and the database
 //! holds the cursor, so nothing piles up in memory while the database is away. Every monitor reads which clusters are silent, and

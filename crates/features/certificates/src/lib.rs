@@ -1,4 +1,4 @@
-//! Warns before the certificates of TLS and HTTPS targets expire. `docs/certificates.md` describes it.
+//! Warns before the certificates of TLS and HTTPS targets expire. `docs/reference/certificates.md` describes it.
 //!
 //! The probes note what each target shows. `watcher` collects that, `topic` exchanges it with the other monitors, and `inventory`
 //! merges it into one list, which `storage` saves. `findings` and `api` read that list.

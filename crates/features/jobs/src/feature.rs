@@ -42,7 +42,7 @@ const VIEW: View = View {
 
 #[derive(Debug, Args)]
 struct BeatFlags {
-    /// Address for heartbeats by HTTP, such as :9863, see docs/jobs.md [default: none]
+    /// Address for heartbeats by HTTP, such as :9863, see docs/reference/jobs.md [default: none]
     #[arg(long = "beats.listen-address", value_name = "ADDRESS:PORT")]
     beats_listen: Option<String>,
 

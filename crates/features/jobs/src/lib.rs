@@ -1,4 +1,4 @@
-//! Jobs that run on a schedule, and the URLs at which jobs and services report by HTTP. See `docs/jobs.md`.
+//! Jobs that run on a schedule, and the URLs at which jobs and services report by HTTP. See `docs/reference/jobs.md`.
 //!
 //! A [`JobStatus`] follows from the [`JobSchedule`], the [`JobRecord`] of the last runs and the
 //! monitor's [`ListeningCoverage`]. These types do no I/O and have no clock. Times are in ms since

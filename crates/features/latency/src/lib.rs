@@ -1,4 +1,5 @@
-//! The history of delay and loss: a [`Summary`] for each series and step, in steps that grow with age. See `docs/loss.md`.
+//! The history of delay and loss: a [`Summary`] for each series and step, in steps that grow with
+//! age. See `docs/reference/loss.md`.
 //!
 //! [`Samples`] collects one minute, the [`Store`] writes it and merges it into coarser steps, and [`read`] returns a series. A
 //! thread samples the rows of the probers. Times are in seconds since the Unix epoch.

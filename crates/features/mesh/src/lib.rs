@@ -1,4 +1,4 @@
-//! The mesh: hosts ping each other, and the monitor names the broken path. See `docs/mesh.md`.
+//! The mesh: hosts ping each other, and the monitor names the broken path. See `docs/reference/mesh.md`.
 //!
 //! [`Mesh`] is the monitor's side. It does no I/O and has no clock; the module `driver` gives it sockets and a thread.
 //!

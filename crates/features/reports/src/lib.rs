@@ -1,4 +1,4 @@
-//! Reports of how available the fleet was, from the history of events. `docs/api.md` describes them.
+//! Reports of how available the fleet was, from the history of events. `docs/reference/api.md` describes them.
 
 #![forbid(unsafe_code)]
 

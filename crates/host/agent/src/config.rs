@@ -1,4 +1,4 @@
-//! The agent's configuration. Every key is described in docs/agent.md.
+//! The agent's configuration. Every key is described in docs/reference/agent.md.
 
 mod check;
 mod restart;

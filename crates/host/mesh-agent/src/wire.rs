@@ -1,4 +1,4 @@
-//! The messages between monitor and agent. `docs/wire.md` has them field by field.
+//! The messages between monitor and agent. `docs/reference/wire.md` has them field by field.
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 

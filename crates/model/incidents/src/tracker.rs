@@ -1,4 +1,4 @@
-//! The state machine that opens and ends incidents. `docs/incidents.md` has its rules.
+//! The state machine that opens and ends incidents. `docs/reference/incidents.md` has its rules.
 //!
 //! [`Stages::step`] in `stages.rs` is one step from top to bottom. Each stage is a folder:
 //!

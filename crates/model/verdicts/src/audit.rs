@@ -1,7 +1,8 @@
 //! Checks verdicts against what really happened to a host, for `heartprobe simulate` and the soak.
 //!
-//! The auditor knows only the documented deadlines (docs/verdicts.md), not the prober's rules. A verdict may be late by as long as the
-//! monitor was disturbed, but a host that answers must never be dead.
+//! The auditor knows only the documented deadlines (docs/reference/verdicts.md), not the prober's
+//! rules. A verdict may be late by as long as the monitor was disturbed, but a host that answers
+//! must never be dead.
 //!
 //! The prober's simulation has a separate oracle, because only in virtual time is the fate of each
 //! message known.

@@ -110,7 +110,7 @@ impl BeatSequence {
     /// the source.
     ///
     /// A monitor refuses beats as stale if it has seen later ones from the same boot, which means that this machine was restored from
-    /// a snapshot. The sequence then restarts with a time after the monitor's latest, see `docs/wire.md`.
+    /// a snapshot. The sequence then restarts with a time after the monitor's latest, see `docs/reference/wire.md`.
     pub fn answer(&mut self, message: &Message, now: Moment) -> Option<BeatAnswer> {
         let beat = &self.beat;
         let is_recent =

@@ -1,4 +1,4 @@
-//! Combines pings and beats into one verdict for a host. `docs/verdicts.md` has the rules as a table.
+//! Combines pings and beats into one verdict for a host. `docs/reference/verdicts.md` has the rules as a table.
 //!
 //! Pings show whether the host answers, beats whether its services live. If they disagree, the newest sign decides: a service
 //! that ended before the host's last pong makes it a zombie; a beat after the first missed ping shows that the host is not dead.

@@ -1,4 +1,4 @@
-//! A query that asks a monitor for the state of a service, see `docs/wire.md`.
+//! A query that asks a monitor for the state of a service, see `docs/reference/wire.md`.
 //!
 //! The ack has the state in place of the health. A monitor that knows no queries echoes the
 //! unknown health, which is not the number of any state.

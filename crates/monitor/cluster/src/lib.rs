@@ -1,5 +1,5 @@
 //! Several monitors that agree: each tells the others what it holds of the targets, and a quorum of them decides.
-//! `docs/cluster.md` describes it.
+//! `docs/reference/cluster.md` describes it.
 //!
 //! [`gossip`], and [`agreement`] with what it is made of, do no I/O and have no clock, so that a simulation can drive whole
 //! clusters. [`Cluster`] carries the gossip and the votes, on a thread of its own.

@@ -1,4 +1,5 @@
-//! The verdict of a cluster on a target or a service, from the opinions of its monitors. `docs/cluster.md` has it as a table.
+//! The verdict of a cluster on a target or a service, from the opinions of its monitors.
+//! `docs/reference/cluster.md` has it as a table.
 //!
 //! The cause of a verdict shows the count. `reachable from 1 of 3 monitors` counts the monitors
 //! that can tell. When too few can tell, the cause is `too few monitors are heard to call it dead:

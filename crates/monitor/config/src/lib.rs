@@ -1,5 +1,5 @@
 //! The monitor's configuration, from the YAML file and the lists of targets to what the daemon needs. It reads files, and downloads
-//! lists when asked to. `docs/configuration.md` describes every key.
+//! lists when asked to. `docs/reference/configuration.md` describes every key.
 //!
 //! The whole file is read before any error is reported, so that one run shows all that is wrong with it.
 

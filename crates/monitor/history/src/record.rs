@@ -363,7 +363,10 @@ mod tests {
     #[test]
     fn record_takes_about_sixty_bytes() {
         let size = event(1_767_225_600_000_000).encode().unwrap().len();
-        assert!(size < 70, "{size}: docs/storage.md tells how many fit");
+        assert!(
+            size < 70,
+            "{size}: docs/reference/storage.md tells how many fit"
+        );
     }
 
     #[test]

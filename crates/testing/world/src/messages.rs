@@ -1,4 +1,4 @@
-//! What the pager and the restarter receive, read as `docs/actions.md` describes it.
+//! What the pager and the restarter receive, read as `docs/reference/actions.md` describes it.
 
 use std::{collections::BTreeMap, fmt, time::UNIX_EPOCH};
 

@@ -1,4 +1,4 @@
-//! What a job reports, and how that travels in a heartbeat (`docs/wire.md`).
+//! What a job reports, and how that travels in a heartbeat (`docs/reference/wire.md`).
 
 use probe_common::{
     siphash::identity,

@@ -26,7 +26,7 @@ use crate::{
   heartprobe agent --config.file ./agent.yml --web.listen-address 127.0.0.1:9865
   heartprobe agent --xdp eth0              answer pings inside the kernel")]
 pub struct AgentArgs {
-    /// The configuration, see docs/agent.md
+    /// The configuration, see docs/reference/agent.md
     #[arg(
         long = "config.file",
         value_name = "FILE",

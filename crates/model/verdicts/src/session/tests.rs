@@ -247,7 +247,7 @@ impl PastSession {
         (!is_deaf).then(|| now - last.unwrap_or(0))
     }
 
-    /// Looks at the service by the rules of `docs/verdicts.md`, which are applied to all that has happened.
+    /// Looks at the service by the rules of `docs/reference/verdicts.md`, which are applied to all that has happened.
     fn look(&mut self, now: u64, limits: SilenceLimits) -> State {
         let age = self.beats.last().map(|last| now - last);
         let since = self.beats.last().copied().unwrap_or(0);

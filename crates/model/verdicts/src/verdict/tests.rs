@@ -139,7 +139,8 @@ fn overload_is_load_above_the_threshold() {
     assert!(!Overload::default().shows(health(10_000, 10_000)));
 }
 
-/// Returns the state after each outcome, by the rules of `docs/verdicts.md`: each time they are applied to all that has happened.
+/// Returns the state after each outcome, by the rules of `docs/reference/verdicts.md`: each time
+/// they are applied to all that has happened.
 fn replay(history: &[Outcome], policy: Policy) -> Vec<State> {
     let mut states = Vec::<State>::new();
     // After which outcomes the monitor could not tell: all before them is forgotten.

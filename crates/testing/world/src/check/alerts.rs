@@ -54,7 +54,7 @@ impl Alert<'_> {
     }
 
     /// Returns for how long after their last failure it may count hosts. Loss is a rate over the
-    /// last 64 pings, by `docs/loss.md`.
+    /// last 64 pings, by `docs/reference/loss.md`.
     pub fn evidence_window(&self, truth: &Truth<'_>) -> Seconds {
         let window = 64 * 5;
         let recent = truth.during(before(self.written, window + DETECTION));
@@ -225,7 +225,7 @@ pub fn collect<'a>(scenario: &Scenario, messages: &'a [Message]) -> Vec<Alert<'a
     alerts
 }
 
-/// Reads one term of a scope, by the table in `docs/incidents.md`.
+/// Reads one term of a scope, by the table in `docs/reference/incidents.md`.
 fn hosts_of(term: &str, labelled: &dyn Fn(&str, &str) -> Set) -> Set {
     let named = |id: &str| with_label("target", id.split('/').nth(1).unwrap_or_default());
     match term.split_once('=') {

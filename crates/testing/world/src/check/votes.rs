@@ -1,4 +1,4 @@
-//! What the votes of `docs/cluster.md` allow when only some monitors reach a live host.
+//! What the votes of `docs/reference/cluster.md` allow when only some monitors reach a live host.
 
 use crate::{
     fleet::{DATABASES, SWITCHES, Set, filter, has, with_children},

@@ -22,7 +22,7 @@ use tokio::{
 use super::{SharedWorld, World, clock};
 use crate::scenario::{Fault, Seconds};
 
-/// How long the gossip takes to miss a monitor, by `docs/cluster.md`.
+/// How long the gossip takes to miss a monitor, by `docs/reference/cluster.md`.
 const GOSSIP_TIMEOUT: Seconds = 5;
 const RETRANSMIT: Duration = Duration::from_millis(200);
 

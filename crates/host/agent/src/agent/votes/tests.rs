@@ -1,4 +1,4 @@
-//! Plays every failure of small clusters in virtual time, against the rules of `docs/cluster.md`.
+//! Plays every failure of small clusters in virtual time, against the rules of `docs/reference/cluster.md`.
 
 use super::*;
 

@@ -1,6 +1,6 @@
 //! The oracle: holds each opinion of the prober against what was really done to the hosts.
 //!
-//! It does not know how the prober decides. It asks two things, by `docs/verdicts.md`:
+//! It does not know how the prober decides. It asks two things, by `docs/reference/verdicts.md`:
 //!
 //! * **In time** ([`right`]). Whenever something changes for a host, it notes which states are right from then on, and by when one of
 //!   them has to be told: the time to detect or to recover, counted from the change or from the end of an outage of the monitor's own.

@@ -34,7 +34,7 @@ pub struct BeatSender {
     /// When its next beat is due, ns.
     next: u64,
     /// Its newest beat that came to the monitor, and when it was sent, ns. One that somebody withholds is believed when it comes
-    /// (docs/wire.md).
+    /// (docs/reference/wire.md).
     last: Option<(Message, u64)>,
     /// The beat that somebody else has recorded.
     recorded: Option<(Message, u64)>,

@@ -1,4 +1,4 @@
-//! The promises about the loss and delay of sites, which `docs/loss.md` lists.
+//! The promises about the loss and delay of sites, which `docs/reference/loss.md` lists.
 
 mod checker;
 mod day;
