@@ -210,6 +210,7 @@ impl TestArgs {
             peak: 1,
             total: 1,
             wave: 0,
+            relapses: 0,
             lasting_summary: None,
             times: Vec::new(),
             tally: String::new(),

@@ -99,6 +99,39 @@ fn service_has_one_row_for_all_its_hosts() {
 }
 
 #[test]
+fn host_that_flaps_by_several_services_names_them() {
+    require_root!();
+    let net = Net::new();
+    let _host = Host::start(&net.fleet, HOSTS[0]);
+    let settings = "session_timeout: 1h, services: [api, db, web], late_after:";
+    let config = fleet(&HOSTS[..1]).replace("late_after:", settings);
+    let daemon = Daemon::run(&net.monitor, &config);
+    let services =
+        ["api", "db", "web"].map(|name| Service::of(HOSTS[0], name).by_hand().start(&net.fleet));
+    for service in &services {
+        service.beats(2);
+    }
+    daemon.until_state(HOSTS[0], State::Up);
+    for service in [0, 1, 0].map(|at| &services[at]) {
+        service.send(&service.withhold().with_failure());
+        daemon.until_state(HOSTS[0], State::Zombie);
+        service.beat();
+        daemon.until_state(HOSTS[0], State::Up);
+    }
+    let flapping = || daemon.json("incidents?kind=flapping").to_string();
+    let has_count = || flapping().contains("; 3 outages of api and db in ");
+    assert!(
+        poll(WITHIN, || has_count().then_some(())).is_some(),
+        "{}",
+        daemon.json("incidents")
+    );
+    assert_eq!(
+        daemon.json("report")["network"]["incidents"],
+        serde_json::json!([])
+    );
+}
+
+#[test]
 fn crash_loop_names_its_service_and_is_no_fault_of_the_network() {
     require_root!();
     let net = Net::new();

@@ -37,7 +37,7 @@ pub(super) fn is_degradation_in(incident: &Incident, window: &Range<u64>) -> boo
             | IncidentKind::Flapping
             | IncidentKind::Disputed
             | IncidentKind::Partition
-    ) && incident.crash_loop.is_none()
+    ) && !incident.has_flapping_services()
         && !overlap(&period(incident), window).is_empty()
 }
 

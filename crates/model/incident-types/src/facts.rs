@@ -126,3 +126,14 @@ pub struct CrashLoop {
     /// The time from the first to the last of these failures, ms.
     pub millis: u64,
 }
+
+/// The outages that make a host flap.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FlapOutages {
+    /// How many there were.
+    pub count: u32,
+    /// The time from the first to the last, ms.
+    pub millis: u64,
+    /// The services that failed in them, if the host mostly went on answering.
+    pub services: Vec<String>,
+}

@@ -12,8 +12,8 @@ use heartprobe_verdicts::{check_failure::FailedCheck, unknown_variant::or_defaul
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    CrashLoop, IncidentFacts, IncidentKind, IncidentScope, LabelValues, Lack, Measurement, Rule,
-    Severity, Timing, WrittenTime,
+    CrashLoop, FlapOutages, IncidentFacts, IncidentKind, IncidentScope, LabelValues, Lack,
+    Measurement, Rule, Severity, Timing, WrittenTime,
 };
 
 /// How many members an incident names.
@@ -271,6 +271,13 @@ pub struct Incident {
     /// How bad it is or last was, for kinds that have a measure.
     #[serde(default, deserialize_with = "or_default")]
     pub measurement: Option<Measurement>,
+    /// For loss: the highest round-trip time of its hosts that was far above the usual one.
+    #[serde(
+        default,
+        deserialize_with = "or_default",
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub peak_delay: Option<Measurement>,
     /// Whether it is about the loss of HTTP and TLS targets only, which counts failed requests.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_of_requests: bool,
@@ -280,6 +287,12 @@ pub struct Incident {
     /// For flapping, or the outage of one host: the service that keeps failing on most hosts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub crash_loop: Option<CrashLoop>,
+    /// For flapping: the outages of the worst host.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub flap_outages: Option<FlapOutages>,
+    /// `check` at the first recovery.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_check: Option<FailedCheck>,
     /// The most common reason why the checks of its services fail or last failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check: Option<FailedCheck>,
@@ -313,12 +326,15 @@ pub struct Incident {
     /// [can have any](crate::compat).
     #[serde(default)]
     pub down_before: u32,
-    /// How often its members went down again together. For a rolling restart, how many hosts restarted.
+    /// How often most members relapsed together. For a rolling restart, how many hosts restarted.
     #[serde(default)]
     pub repeats: u32,
     /// When `repeats` last increased.
     #[serde(default)]
     pub repeated: u64,
+    /// Whether most members became unknown after their last recovery, which is no relapse.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub became_unknown: bool,
     /// When a member last recovered, once most of them have.
     #[serde(default)]
     pub eased: Option<u64>,
@@ -349,9 +365,12 @@ impl Incident {
             members: Vec::new(),
             timeline: Vec::new(),
             measurement: None,
+            peak_delay: None,
             is_of_requests: false,
             has_dead_paths: false,
             crash_loop: None,
+            flap_outages: None,
+            first_check: None,
             check: None,
             worst_sites: String::new(),
             worst_site: String::new(),
@@ -363,6 +382,7 @@ impl Incident {
             down_before: 0,
             repeats: 0,
             repeated: 0,
+            became_unknown: false,
             eased: None,
             note: String::new(),
             keys: Arc::default(),

@@ -24,6 +24,7 @@ mod measurement;
 #[doc(hidden)]
 pub mod paging;
 mod path;
+mod repeats;
 mod rule;
 mod scope;
 pub mod search;
@@ -37,7 +38,7 @@ mod view;
 pub use self::{
     compat::release::Release,
     domains::Domains,
-    facts::{CrashLoop, IncidentFacts, Lack, Owner, WrittenTime},
+    facts::{CrashLoop, FlapOutages, IncidentFacts, Lack, Owner, WrittenTime},
     incident::{Evidence, Headline, Incident, Milestone, Pattern, Reference},
     kind::{IncidentKind, Severity},
     label_values::LabelValues,

@@ -110,6 +110,21 @@ impl Measurement {
         }
     }
 
+    /// Returns a delay as a clause that stays true after the delay has ended.
+    pub(crate) fn as_rise(self) -> Option<String> {
+        let Self::Slow {
+            micros,
+            usual_micros,
+        } = self
+        else {
+            return None;
+        };
+        let [high, usual] = [micros, usual_micros].map(rounded_millis);
+        Some(format!(
+            "round trips rose to {high} ms from the usual {usual} ms"
+        ))
+    }
+
     /// Returns the severity of an incident with this scope, if the measure raises it.
     #[doc(hidden)]
     pub fn severity(self, scope: &IncidentScope) -> Option<Severity> {

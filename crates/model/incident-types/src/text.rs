@@ -3,7 +3,9 @@
 use jiff::tz::TimeZone;
 use probe_common::siphash::identity;
 
-use crate::{Headline, Incident, IncidentKind, IncidentScope, Pattern, Timing, WrittenTime};
+use crate::{
+    Headline, Incident, IncidentKind, IncidentScope, Measurement, Pattern, Timing, WrittenTime,
+};
 
 /// In a total, precedes the part of one owner. The shipped alert rules look for it.
 const INCLUDING: &str = ", including ";
@@ -76,7 +78,7 @@ impl Locale {
         let has_dates = needs_dates(incident, now);
         let headline = &incident.headline;
         let (scope, since) = (headline.subject(), self.start(headline, has_dates));
-        let repeats = repeats(incident);
+        let repeats = incident.repeats_clause();
         let mut tally = None;
         let mut summary = match (&headline.scope, incident.recovered, &repeats) {
             (scope, None, _) if scope.finding().is_some() => detail.to_owned(),
@@ -107,6 +109,8 @@ impl Locale {
                 [hosts]
                     .into_iter()
                     .chain(repeats.clone())
+                    .chain(incident.relapse_clause().map(str::to_owned))
+                    .chain(incident.peak_delay.and_then(Measurement::as_rise))
                     .collect::<Vec<_>>()
                     .join("; ")
             }
@@ -192,7 +196,7 @@ impl Locale {
             Some(_) if is_recovering(incident) => format!("starting at {since}"),
             _ => format!("since {since}"),
         };
-        match (
+        let period = match (
             end(incident).map(|until| self.time(until, has_dates)),
             incident.ending,
         ) {
@@ -200,6 +204,11 @@ impl Locale {
             (Some(until), Some(Timing::Noticed)) => format!("{start}, recovery noticed at {until}"),
             (Some(until), _) if is_noticed => format!("{start}, lasted to {until}"),
             (Some(until), _) => format!("from {since} to {until}"),
+        };
+        match incident.relapses() {
+            0 => period,
+            _ if is_noticed => format!("intermittently, {period}"),
+            _ => format!("intermittently {period}"),
         }
     }
 
@@ -381,32 +390,6 @@ fn current_cause(incident: &Incident, count: u32) -> String {
         (None, Some(plain)) => format!("; {plain}"),
         (None, None) => format!(", {label}"),
     }
-}
-
-/// Returns `down 8 times in 5 min`, `api failed 13 times in 4 min` or `45 hosts restarted in
-/// 12 min`, if that applies.
-fn repeats(incident: &Incident) -> Option<String> {
-    let headline = &incident.headline;
-    let length = |millis: u64| match millis.div_ceil(60_000) {
-        minutes @ ..120 => format!("{} min", minutes.max(1)),
-        minutes => format!("{} h", (minutes + 30) / 60),
-    };
-    if let Some(crashes) = &incident.crash_loop {
-        let (count, time) = (number(crashes.failures), length(crashes.millis));
-        let bound = if headline.is_single() { "" } else { "up to " };
-        return Some(format!(
-            "{} failed {bound}{count} times in {time}",
-            crashes.service
-        ));
-    }
-    let time = length(incident.repeated.saturating_sub(headline.since));
-    (incident.repeats > 0).then(|| match (headline.pattern, &headline.service) {
-        (Pattern::Restarts, Some(service)) => {
-            format!("{} restarted {service} in {time}", hosts(incident.repeats))
-        }
-        (Pattern::Restarts, None) => format!("{} restarted in {time}", hosts(incident.repeats)),
-        _ => format!("down {} times in {time}", incident.repeats + 1),
-    })
 }
 
 /// Returns what the pings have shown beyond the measurement.

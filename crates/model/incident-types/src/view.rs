@@ -10,8 +10,8 @@ use heartprobe_verdicts::{
 use probe_common::index::TargetIndex;
 
 use crate::{
-    CrashLoop, Domains, Edge, IncidentFacts, IncidentKind, Measurement, MeshFindings, Severity,
-    Timing,
+    CrashLoop, Domains, Edge, FlapOutages, IncidentFacts, IncidentKind, Measurement, MeshFindings,
+    Severity, Timing,
 };
 
 /// The whole fleet at one moment.
@@ -132,6 +132,11 @@ pub trait FleetView {
 
     /// Returns the service that makes a host flap, if one does.
     fn crash_loop(&self, _host: TargetIndex) -> Option<CrashLoop> {
+        None
+    }
+
+    /// Returns the outages of a host that flaps.
+    fn flap_outages(&self, _host: TargetIndex) -> Option<FlapOutages> {
         None
     }
 

@@ -280,10 +280,15 @@ impl Overview<'_> {
         }
     }
 
+    /// Returns the outages of a host that flaps.
+    pub fn host_outages(&self, host: TargetIndex) -> Option<RecentOutages> {
+        let key = self.fleet.key_of(self.fleet.target(host)?);
+        self.outages(RowIndex(host.0), key)
+    }
+
     /// Returns whether most outages of a host left it a zombie; `None` if it does not flap.
     pub fn flaps_as_zombie(&self, host: TargetIndex) -> Option<bool> {
-        let key = self.fleet.key_of(self.fleet.target(host)?);
-        let outages = self.outages(RowIndex(host.0), key)?;
+        let outages = self.host_outages(host)?;
         Some(outages.as_zombie > outages.count / 2)
     }
 

@@ -3,7 +3,7 @@
 import { addressOf, go } from './address.js';
 import { ask } from './api.js';
 import { choice, withParameters } from './choices.js';
-import { incidentLink, symptom } from './incidents.js';
+import { breaks, incidentLink, symptom } from './incidents.js';
 import { QUALITY_COLUMNS, isDrawable, largeGraph, quality, siteFigures, smallGraphs } from './report-network.js';
 import { PERIODS, PeriodError, readPeriod } from './report-period.js';
 import { list, table } from './table.js';
@@ -175,7 +175,7 @@ function content({ since, until, time_zone: timeZone, missing, objective, total,
     const host = ({ group, target, ambiguous }) => element('a', { href: addressOf({ group, target }) }, hostName({ group, target, ambiguous }));
     const what = (incident) => [incidentLink(incident), symptom(incident, timeZone), time.format(new Date(incident.since))];
     const cost = ({ incident, host_seconds: seconds }) => [...what(incident), summed(seconds)];
-    const degradation = (incident) => [...what(incident), incident.until ? lasted((Date.parse(incident.until) - Date.parse(incident.since)) / 1e3) : 'not over'];
+    const degradation = (incident) => [...what(incident), incident.until ? lasted((Date.parse(incident.until) - Date.parse(incident.since)) / 1e3) + breaks(incident) : 'not over'];
     const down = targets.filter((target) => target.down_seconds > 0);
     const worst = (network.graphs ?? []).filter(isDrawable).map((graph) => ({ ...network.scopes.find(({ scope }) => scope === graph.scope), ...graph, since, until }));
     const scopes = [...worst, ...network.scopes.filter(({ scope }) => !worst.some((graph) => graph.scope === scope))];

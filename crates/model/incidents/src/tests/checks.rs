@@ -25,8 +25,7 @@ fn fail(world: &mut World, most: u32, body: &str) {
     }
 }
 
-#[test]
-fn incident_follows_the_most_common_reason_without_a_new_page() {
+fn world_with_a_service() -> World {
     let mut fleet = fleet(1_000, false);
     let policy = SessionPolicy {
         timeout: 0,
@@ -35,7 +34,30 @@ fn incident_follows_the_most_common_reason_without_a_new_page() {
     };
     let app = Service::new(TargetIndex(0), "app".into(), [1, 2], policy);
     Arc::make_mut(&mut fleet).services = vec![Some(app)];
-    let world = &mut World::new(fleet, 1);
+    World::new(fleet, 1)
+}
+
+#[test]
+fn relapse_with_another_reason_keeps_the_first_one() {
+    let world = &mut world_with_a_service();
+    for status in [500, 503, 503] {
+        fail(world, status, "");
+        world.harm(rack(1), IncidentKind::Zombie);
+        world.run(60);
+        world.heal(rack(1));
+        world.run(120);
+    }
+    world.run(600);
+    assert_eq!(world.pages.len(), 1);
+    let summary = &world.monitors[0].ended[0].summary;
+    let end = "intermittently from 00:00 UTC to 00:07 UTC; down 3 times in 7 min; \
+        first reason: app: HTTP 500; last reason: app: HTTP 503";
+    assert!(summary.ends_with(end), "{summary}");
+}
+
+#[test]
+fn incident_follows_the_most_common_reason_without_a_new_page() {
+    let world = &mut world_with_a_service();
     let reason = |world: &mut World| {
         world.run(10);
         let open = world.monitors[0].tracker.open();

@@ -296,6 +296,29 @@ fn flapping_site_is_one_incident_that_says_so_and_no_ticket_follows() {
 }
 
 #[test]
+fn host_that_is_unknown_after_its_recovery_is_not_down_again() {
+    let mut world = World::new(fleet(400, false), 1);
+    let summary = |world: &mut World, seconds| {
+        world.run(seconds);
+        world.monitors[0].tracker.open()[0].summary.clone()
+    };
+    world.kill([7]);
+    world.run(MINUTE);
+    world.heal([7]);
+    world.run(MINUTE);
+    world.harm([7], IncidentKind::Unwatched);
+    let unknown = summary(&mut world, 30);
+    assert!(
+        unknown.ends_with("; recovered in between, and then became unknown")
+            && !unknown.contains("times"),
+        "{unknown}"
+    );
+    world.kill([7]);
+    let dead = summary(&mut world, 30);
+    assert!(dead.ends_with("; down 2 times in 3 min"), "{dead}");
+}
+
+#[test]
 fn waves_of_one_scope_keep_their_identities_in_a_cluster() {
     let mut world = World::new(fleet(400, false), 3);
     for hosts in [60..64, 64..80] {

@@ -14,8 +14,8 @@ use jiff::tz::TimeZone;
 use probe_common::index::TargetIndex;
 
 use crate::{
-    Domains, FleetView, Headline, HostCondition, Incident, IncidentKind, IncidentSettings, Pattern,
-    Role, SavedIncidents, Step, Symptom, Tracker, text::Locale,
+    Domains, FleetView, Headline, HostCondition, Incident, IncidentKind, IncidentSettings, Role,
+    SavedIncidents, Step, Symptom, Tracker, text::Locale,
 };
 
 /// Between two steps, ms.
@@ -455,7 +455,7 @@ impl World {
         let mut incidents_of: BTreeMap<u32, Vec<IncidentKind>> = BTreeMap::new();
         for (incident, members) in monitor.tracker.members() {
             let headline = &incident.headline;
-            if incident.repeats > 0 && headline.pattern == Pattern::Outage {
+            if incident.relapses() > 0 && headline.kind.is_outage() {
                 self.echo_until = self.echo_until.max(incident.repeated + 1_510_000);
             }
             let first = self

@@ -43,6 +43,9 @@ pub struct IncidentReport {
     /// Distinguishes incidents of one kind and scope that are open together. The first has 0.
     #[serde(default)]
     pub wave: u32,
+    /// How often most of its hosts recovered and then failed again.
+    #[serde(default)]
+    pub relapses: u32,
     /// Whether its hosts went on to its `successors` without a recovery.
     #[serde(default)]
     pub continued: bool,
@@ -173,6 +176,7 @@ impl From<&Incident> for IncidentReport {
                 .map_or(headline.total.max(incident.peak), |_| 0),
             withdrawn: incident.withdrawn,
             wave: headline.wave,
+            relapses: incident.relapses(),
             continued: !incident.successors.is_empty() && incident.eased.is_none(),
             rule: headline.rule.name().to_owned(),
             reason: match headline.rule {

@@ -12,8 +12,8 @@ use std::{
 use heartprobe_cluster::{faults::UNWATCHED_AFTER, outages::OutageBoard};
 use heartprobe_fleet::{Class, Fleet};
 use heartprobe_incidents::{
-    CrashLoop, Domains, Edge, Finding, FleetView, HostCondition, IncidentKind, Measurement,
-    MeshFindings, ServiceFault, SharedMembers, Symptom, Timing,
+    CrashLoop, Domains, Edge, Finding, FlapOutages, FleetView, HostCondition, IncidentKind,
+    Measurement, MeshFindings, ServiceFault, SharedMembers, Symptom, Timing,
 };
 use heartprobe_live::{
     maintenance::{MaintenanceWindows, window_of_host},
@@ -448,6 +448,22 @@ impl FleetView for LiveView<'_> {
             service: service.name.to_string(),
             failures: outages.count,
             millis: outages.last.since(outages.first) / 1_000_000,
+        })
+    }
+
+    fn flap_outages(&self, host: TargetIndex) -> Option<FlapOutages> {
+        let outages = self.overview.host_outages(host)?;
+        let is_of_services = !self.flaps_by_silence(host);
+        // A service that has not failed still has its verdict from before the first outage.
+        let failed = self.overview.fleet.services_of(host).filter(|&(index, _)| {
+            is_of_services && self.overview.service_verdict(index).since() > outages.first
+        });
+        Some(FlapOutages {
+            count: outages.count,
+            millis: outages.last.since(outages.first) / 1_000_000,
+            services: failed
+                .map(|(_, service)| service.name.to_string())
+                .collect(),
         })
     }
 

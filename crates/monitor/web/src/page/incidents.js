@@ -67,6 +67,15 @@ export function symptom(incident, timeZone) {
 }
 
 /**
+ * Returns the words after the length of an incident that recovered in between.
+ * @param {{ relapses?: number }} incident
+ * @returns {string}
+ */
+export function breaks({ relapses }) {
+    return relapses ? `, with ${relapses === 1 ? 'a break' : `${number(relapses)} breaks`}` : '';
+}
+
+/**
  * Returns a link to the page of an incident.
  * @param {{ id: string, scope: string, subject?: string }} incident
  * @returns {HTMLElement}
@@ -126,7 +135,7 @@ export function show({ incidents, next, missing }, view) {
         element('a', { href: addressOf({ ...view, since: value }), ariaCurrent: String(value === chosen) }, name);
     const row = (incident) => {
         const began = new Date(incident.since);
-        const lasted = incident.until ? duration((new Date(incident.until) - began) / 1000) : '';
+        const lasted = incident.until ? duration((new Date(incident.until) - began) / 1000) + breaks(incident) : '';
         return [severityMark(incident), incidentLink(incident), symptom(incident), (incident.onset === 'noticed' ? 'noticed at ' : '') + TIME.format(began), lasted];
     };
     const list = (title, wanted) => [wanted, () => table(title, ['Status', 'Scope', 'What', 'Began', 'Lasted'], wanted.map(row))];

@@ -7,7 +7,7 @@ use heartprobe_fleet::mix;
 use probe_common::index::TargetIndex;
 
 use crate::{
-    IncidentKind, IncidentScope, Measurement, Severity,
+    FlapOutages, IncidentKind, IncidentScope, Measurement, Severity,
     loss::RECENT,
     text,
     tracker::{
@@ -49,7 +49,29 @@ pub fn measure(step: &Step<'_>, open: &mut OpenIncident) {
         open.edit().has_dead_paths = true;
     }
     note_probes(step, open, &members);
+    note_delay(step, open, &members);
     name_worst(step, open, &members);
+}
+
+/// Notes the highest delay of lossy hosts, which get no incident of their own for it.
+fn note_delay(step: &Step<'_>, open: &mut OpenIncident, members: &[TargetIndex]) {
+    if open.headline().kind != IncidentKind::Loss {
+        return;
+    }
+    let Some(delay @ Measurement::Slow { micros, .. }) =
+        step.view.measure(IncidentKind::Slow, &sample(members, 1))
+    else {
+        return;
+    };
+    let is_news = match open.incident.peak_delay {
+        Some(peak @ Measurement::Slow { micros: high, .. }) => {
+            micros > high && delay.differs_from(peak)
+        }
+        _ => true,
+    };
+    if is_news {
+        open.edit().peak_delay = Some(delay);
+    }
 }
 
 /// Returns the members that the figure describes. After most have recovered, scattered stragglers
@@ -116,6 +138,10 @@ pub fn note_crash_loop(step: &Step<'_>, open: &mut OpenIncident, members: &[Targ
         return;
     }
     let hosts = sample(members, 1);
+    if headline.kind == IncidentKind::Flapping {
+        note_flap_outages(step, open, &hosts);
+    }
+    let headline = open.headline();
     let loops = hosts.iter().filter_map(|&host| {
         let crashes = step.view.crash_loop(host)?;
         // Another service may still count as flapping long after it was mended.
@@ -132,9 +158,8 @@ pub fn note_crash_loop(step: &Step<'_>, open: &mut OpenIncident, members: &[Targ
     let most = by_service.find(|alike| 2 * alike.len() > hosts.len());
     let worst = most.and_then(|alike| alike.iter().max_by_key(|crashes| crashes.failures));
     let is_news = match (worst, &open.incident.crash_loop) {
-        // Each new text is a new series in Prometheus, so a long loop is counted in steps.
         (Some(new), Some(old)) if new.service == old.service => {
-            new.failures.abs_diff(old.failures) > old.failures / 20 * 5
+            is_new_count(new.failures, old.failures)
         }
         // The hosts now flap for another reason.
         (None, Some(_)) => {
@@ -148,6 +173,26 @@ pub fn note_crash_loop(step: &Step<'_>, open: &mut OpenIncident, members: &[Targ
     if is_news {
         open.edit().crash_loop = worst.cloned();
     }
+}
+
+/// Notes the outages of the host that flaps most. They stay when it settles.
+fn note_flap_outages(step: &Step<'_>, open: &mut OpenIncident, hosts: &[TargetIndex]) {
+    let outages = hosts
+        .iter()
+        .filter_map(|&host| step.view.flap_outages(host));
+    let worst = outages.max_by_key(|outages| outages.count);
+    let is_news = |new: &FlapOutages| {
+        let old = open.incident.flap_outages.as_ref();
+        old.is_none_or(|old| is_new_count(new.count, old.count))
+    };
+    if let Some(worst) = worst.filter(is_news) {
+        open.edit().flap_outages = Some(worst);
+    }
+}
+
+/// Each new text is a new series in Prometheus, so many failures are counted in steps.
+const fn is_new_count(new: u32, old: u32) -> bool {
+    new.abs_diff(old) > old / 20 * 5
 }
 
 /// Names the sites of these members, the worst first.

@@ -50,7 +50,9 @@ pub fn incidents(
                 .hosts
                 .extend(update_members(known, groups, step, open, changed, clock));
             if open.headline().pattern == Pattern::Outage {
-                reviewed.flaps.extend(count_repeats(open, step.time));
+                reviewed
+                    .flaps
+                    .extend(count_repeats(known.clocks, open, step.time));
                 reviewed
                     .hosts
                     .extend(mark_leaving(known, step, open, clock));
@@ -249,27 +251,45 @@ fn review_services(clocks: &Clocks, step: &Step<'_>, open: &mut OpenIncident, cl
     }
 }
 
-/// Counts how often most members went down again. Returns them if they have just flapped.
-fn count_repeats(open: &mut OpenIncident, time: u64) -> Option<Vec<TargetIndex>> {
+/// Counts how often most members relapsed. Returns them if they have just flapped.
+fn count_repeats(clocks: &Clocks, open: &mut OpenIncident, time: u64) -> Option<Vec<TargetIndex>> {
     let (failing, peak) = (open.count() + open.incident.withdrawn, open.incident.peak);
-    if !open.headline().kind.is_outage() || peak == 0 {
+    if 4 * failing < peak && !open.has_ebbed {
+        open.has_ebbed = true;
+        // The first hosts that relapse replace the reason before most have.
+        if open.incident.repeats == 0 && open.incident.first_check.is_none() {
+            open.edit().first_check = open.incident.check.clone();
+        }
+    }
+    if !open.has_ebbed || 2 * failing <= peak {
         return None;
     }
-    if 4 * failing < peak {
-        open.has_ebbed = true;
-    } else if 2 * failing > peak && std::mem::take(&mut open.has_ebbed) {
-        let incident = open.edit();
-        (incident.repeats, incident.repeated) = (incident.repeats + 1, time);
-        return has_flapped(open).then(|| open.hosts().map(|(host, _)| host).collect());
+    // An unknown host keeps an outage open, but is not known to be down again.
+    let is_unknown = |&host: &TargetIndex| {
+        let kind = clocks.symptom(host).map(|symptom| symptom.kind);
+        kind == Some(IncidentKind::Unwatched) && kind != Some(open.headline().kind)
+    };
+    let unknown = open.affected().filter(is_unknown).count() as u32;
+    if 2 * (failing - unknown) <= peak {
+        if !open.incident.became_unknown {
+            open.edit().became_unknown = true;
+        }
+        return None;
     }
-    None
+    open.has_ebbed = false;
+    let incident = open.edit();
+    (incident.repeats, incident.repeated) = (incident.repeats + 1, time);
+    incident.became_unknown = false;
+    has_flapped(open).then(|| open.hosts().map(|(host, _)| host).collect())
 }
 
 /// Returns whether an incident has said that its hosts flap. A single host that is down twice does
 /// not flap yet.
 fn has_flapped(open: &OpenIncident) -> bool {
     let headline = open.headline();
-    headline.pattern == Pattern::Outage && open.incident.repeats > headline.is_single().into()
+    headline.kind.is_outage()
+        && headline.pattern == Pattern::Outage
+        && open.incident.repeats > headline.is_single().into()
 }
 
 /// Returns the failing members that have a cause of their own, or need a more urgent incident.

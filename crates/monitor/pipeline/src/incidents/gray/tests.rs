@@ -35,6 +35,8 @@ enum Fault {
     Member(u64),
     /// The hosts of one role in the site lose this percentage.
     Role(u64),
+    /// The site loses this percentage, and its round trips take so many ms.
+    Site(u64, u32),
 }
 
 struct Monitor {
@@ -132,6 +134,7 @@ impl Monitor {
             Fault::Rack(percent) if host < RACK => (percent, 86),
             Fault::Member(percent) if host < SITE && flow % 4 == 1 => (percent, 86),
             Fault::Role(percent) if host < SITE && host % 4 == 1 => (percent, 86),
+            Fault::Site(percent, millis) if host < SITE => (percent, millis),
             _ => (0, 86),
         };
         let random = mix(mix(flow ^ self.seconds));
@@ -243,6 +246,27 @@ fn reroute_is_a_warning_with_its_true_start_and_end() {
             .replace("take", "took")
     );
     assert_eq!(incident.note, "recovered at 00:16 UTC");
+}
+
+#[test]
+fn loss_incident_names_its_breaks_and_a_delay_far_above_the_usual_one() {
+    let mut monitor = Monitor::new(Probe::Icmp, 1, 0);
+    let unbroken = monitor.pass(7 * MINUTE, Fault::Site(5, 86)).incident();
+    assert_eq!(
+        unbroken.summary,
+        "site=0 loses 5 % of pings, since 00:06 UTC (200 of 200 hosts)"
+    );
+    monitor
+        .pass(6 * MINUTE, Fault::None)
+        .pass(7 * MINUTE, Fault::Site(4, 86))
+        .pass(2 * MINUTE, Fault::None)
+        .pass(6 * MINUTE + 30, Fault::Site(3, 340));
+    assert_eq!(
+        monitor.pass(6 * MINUTE, Fault::None).incident().summary,
+        "site=0 lost 3 % of pings, intermittently from 00:06 UTC to 00:34 UTC (200 of 200 hosts); \
+         recovered 2 times in between; the figure is that of the last period; \
+         round trips rose to 340 ms from the usual 86 ms"
+    );
 }
 
 #[test]

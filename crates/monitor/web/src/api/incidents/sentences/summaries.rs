@@ -1,13 +1,14 @@
 //! The summaries of incidents of hosts: each cause, each kind, and each turn that one can take.
 
 use heartprobe_incident_types::{
-    Headline, Incident, IncidentKind, IncidentScope, Measurement, Milestone, Owner, Pattern,
-    Reference, Severity, Timing,
+    FlapOutages, Headline, Incident, IncidentKind, IncidentScope, Measurement, Milestone, Owner,
+    Pattern, Reference, Severity, Timing,
     explanation::{self, Explanation, Opening},
     text::Locale,
 };
 use heartprobe_verdicts::{
     cause::{Cause, CauseFacts},
+    check_failure::{CheckFailure, CheckFailureKind, FailedCheck},
     connection::Failure,
 };
 use jiff::tz::TimeZone;
@@ -155,6 +156,12 @@ fn of_each_measurement() -> Vec<Incident> {
         changed(lossy.clone(), |incident| {
             incident.onset = Some(Timing::Noticed);
         }),
+        changed(lossy.clone(), |incident| {
+            incident.peak_delay = Some(measurements[2]);
+        }),
+        changed(with_sizes(lossy.clone(), &[0]), |incident| {
+            incident.repeats = 2;
+        }),
         with_sizes(lossy.clone(), &[2]),
         with_sizes(lossy.clone(), &[0]),
         changed(with_sizes(lossy, &[0]), |incident| {
@@ -179,6 +186,20 @@ fn of_each_turn() -> Vec<Incident> {
         scope: "target=web/web-5".into(),
         kind: None,
         ambiguous: false,
+    };
+    let flapping = |services: &[&str]| {
+        let mut incident = host(IncidentKind::Flapping, Opening::None, &[]);
+        incident.flap_outages = Some(FlapOutages {
+            count: 3,
+            millis: 840_000,
+            services: services.iter().map(|&name| name.to_owned()).collect(),
+        });
+        incident
+    };
+    let service = host(IncidentKind::Service, Opening::None, &[]);
+    let check = |kind, number| FailedCheck {
+        service: "app".into(),
+        failure: CheckFailure::new(kind, number, b"", b""),
     };
     vec![
         changed(lone(), |incident| incident.headline.add_total(1, 800)),
@@ -212,6 +233,14 @@ fn of_each_turn() -> Vec<Incident> {
                 incident.crash_loop = Some(crash_loop());
             },
         ),
+        flapping(&[]),
+        flapping(&["api", "db"]),
+        changed(lone(), |incident| incident.became_unknown = true),
+        changed(with_sizes(service, &[0]), |incident| {
+            (incident.repeats, incident.repeated) = (1, END);
+            incident.first_check = Some(check(CheckFailureKind::TimedOut, 1_000));
+            incident.check = Some(check(CheckFailureKind::HttpStatus, 503));
+        }),
     ]
 }
 
