@@ -4,6 +4,7 @@
 //! order is by severity, then by extent (half of a scope, several hosts, one host), and then newest
 //! first. One incident is answered with its first 200 hosts.
 
+mod check_step;
 mod first_step;
 #[cfg(test)]
 mod sentences;
@@ -331,7 +332,9 @@ async fn get_incident(
                 overview
                     .reading(known.index)
                     .and_then(|reading| gray_failure(&reading))
-                    .unwrap_or_else(|| known.cause.to_string())
+                    .unwrap_or_else(|| {
+                        super::targets::explain(&overview, known.index, &known.cause)
+                    })
             }),
         }
     });
@@ -363,8 +366,9 @@ async fn get_incident(
         (!known.verdict.state().is_up()).then(|| (probe, known.cause.without_checks()))
     });
     let is_lasting = incident.recovered.is_none() && incident.headline.ended.is_none();
+    let parent = dead_parent.map(|parent| overview.fleet.shown(parent.clone()));
     Ok(answer(&IncidentDetail {
-        first_step: is_lasting.then(|| first_step::choose(&incident, dead_parent, shown)),
+        first_step: is_lasting.then(|| first_step::choose(&incident, parent.as_ref(), shown)),
         report: live.incident_report(&incident),
         actions: (live.extensions.all().iter())
             .flat_map(|one| one.timeline(&incident, &live.incidents, &overview.fleet))

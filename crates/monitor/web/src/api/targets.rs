@@ -198,6 +198,20 @@ pub(super) fn router() -> Router<Arc<WebState>> {
 }
 
 impl VerdictReport {
+    /// `host` is its number in the whole fleet, if it is there.
+    fn of_host(
+        overview: &Overview<'_>,
+        host: Option<TargetIndex>,
+        verdict: Verdict,
+        cause: &Cause,
+    ) -> Self {
+        let mut report = Self::new(&overview.own, verdict, cause);
+        if let (Some(host), Cause::Behind(_)) = (host, cause) {
+            report.cause = explain(overview, host, cause);
+        }
+        report
+    }
+
     fn new(snapshot: &Snapshot<'_>, verdict: Verdict, cause: &Cause) -> Self {
         let since = snapshot.time(verdict.since());
         Self {
@@ -208,6 +222,20 @@ impl VerdictReport {
             facts: cause.facts(),
         }
     }
+}
+
+/// Returns the cause of a host for people. A verdict names a dead parent without its group, which
+/// this adds if the name is ambiguous.
+pub(super) fn explain(overview: &Overview<'_>, host: TargetIndex, cause: &Cause) -> String {
+    let fleet = &overview.fleet;
+    if let Cause::Behind(name) = cause
+        && let Some(parent) = overview.cut_off_by(host)
+        && let Some(parent) = fleet.target(parent).map(|parent| fleet.id_of(parent))
+        && parent.target == *name
+    {
+        return Cause::Behind(fleet.shown(parent).to_string().into()).to_string();
+    }
+    cause.to_string()
 }
 
 impl ServiceReport {
@@ -261,7 +289,12 @@ impl TargetSummary {
             id: fleet.id_of(known.target),
             labels: label_texts(fleet.all_labels_of(known.target)),
             address: address(fleet, known.target),
-            verdict: VerdictReport::new(&overview.own, known.verdict, &known.cause),
+            verdict: VerdictReport::of_host(
+                overview,
+                Some(known.index),
+                known.verdict,
+                &known.cause,
+            ),
             maintenance: known.maintenance.map(|window| window.reason.clone()),
             behind: overview.is_behind_dead_parent(known.index),
             paging: PagingReport::of(overview, known.index),
@@ -317,7 +350,12 @@ impl TargetSummary {
             id: fleet.id_of(reading.target),
             labels: label_texts(fleet.all_labels_of(reading.target)),
             address: address(fleet, reading.target),
-            verdict: VerdictReport::new(snapshot, reading.verdict, &reading.cause()),
+            verdict: VerdictReport::of_host(
+                overview,
+                overview.in_whole(reading.index),
+                reading.verdict,
+                &reading.cause(),
+            ),
             maintenance: reading.maintenance().map(|window| window.reason.clone()),
             behind: overview
                 .in_whole(reading.index)

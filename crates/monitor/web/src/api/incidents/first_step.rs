@@ -1,15 +1,17 @@
 //! The first step for an incident. It follows the runbooks, and fits the probe and the cause.
 
-use heartprobe_fleet::{Probe, TargetId};
+use heartprobe_fleet::{Probe, ShownTarget, TargetId};
 use heartprobe_incident_types::{Incident, IncidentKind, IncidentScope, Pattern};
 use heartprobe_live::incidents::report::IncidentReport;
 use heartprobe_verdicts::{cause::Cause, connection::Failure, rejection::RejectionReason};
+
+use super::check_step;
 
 /// Returns the first step for an incident, given the probe and the cause of each member that is not up.
 /// `dead_parent` is its parent, unless that is back.
 pub(super) fn choose(
     incident: &Incident,
-    dead_parent: Option<&TargetId>,
+    dead_parent: Option<&ShownTarget>,
     members: impl Iterator<Item = (Probe, Cause)>,
 ) -> String {
     let headline = &incident.headline;
@@ -31,6 +33,7 @@ pub(super) fn choose(
         }
         Pattern::Outage | Pattern::Monitors => {}
     }
+    let of_check = (incident.check.as_ref()).and_then(|check| check_step::choose(&check.failure));
     let step = match (headline.kind, &headline.scope) {
         _ if headline.facts.wrong_key => {
             "The agent and the monitor probably have different keys. Run this on an affected host and on the \
@@ -43,6 +46,7 @@ pub(super) fn choose(
         (IncidentKind::Down, _) => {
             return of_silence(&headline.scope, dead_parent, most_common(members).as_ref());
         }
+        (IncidentKind::Zombie | IncidentKind::Service, _) if let Some(step) = of_check => step,
         (IncidentKind::Zombie, _) => of_zombie(most_common(members).as_ref()),
         (IncidentKind::Service, IncidentScope::Target(_)) => {
             "On the affected host, read the log of the heartprobe agent. It says why the service's health check \
@@ -63,7 +67,7 @@ pub(super) fn choose(
         (IncidentKind::Mtu, _) => {
             "Compare the MTU of each link and tunnel on the path, and check that ICMP errors are not filtered."
         }
-        (IncidentKind::Flapping, _) if incident.crash_loop.is_some() => {
+        (IncidentKind::Flapping, _) if incident.has_flapping_services() => {
             "The host answers, but the service keeps failing. Read the service's log, and check its last deployment and its memory."
         }
         (IncidentKind::Flapping, _) => "Look for reboots, a loose cable or a duplicate address.",
@@ -143,12 +147,12 @@ fn most_common(members: impl Iterator<Item = (Probe, Cause)>) -> Option<(Probe, 
 
 fn of_silence(
     scope: &IncidentScope,
-    dead_parent: Option<&TargetId>,
+    dead_parent: Option<&ShownTarget>,
     member: Option<&(Probe, Cause)>,
 ) -> String {
-    if let Some(TargetId { target, .. }) = dead_parent {
+    if let Some(parent) = dead_parent {
         return format!(
-            "Check the power and the uplink of {target}. The hosts behind it cannot be reached until it is back."
+            "Check the power and the uplink of {parent}. The hosts behind it cannot be reached until it is back."
         );
     }
     let shared = match (scope, member) {
@@ -290,13 +294,40 @@ const fn of_failure(failure: Failure) -> &'static str {
 #[cfg(test)]
 mod tests {
     use heartprobe_live::testing::incident;
+    use heartprobe_verdicts::check_failure::{CheckFailure, CheckFailureKind, FailedCheck};
 
     use super::*;
 
     fn step(change: impl Fn(&mut Incident), members: &[(Probe, Cause)]) -> String {
         let mut incident = incident("a1");
         change(&mut incident);
-        choose(&incident, parent(&incident), members.iter().cloned())
+        let parent = parent(&incident).map(|id| ShownTarget {
+            id: id.clone(),
+            ambiguous: true,
+        });
+        choose(&incident, parent.as_ref(), members.iter().cloned())
+    }
+
+    #[test]
+    fn reported_reason_decides_the_step_of_a_service() {
+        for (reason, number, expected) in [
+            (CheckFailureKind::HttpStatus, 503, "last deployment"),
+            (CheckFailureKind::Refused, 0, "listens on"),
+            (CheckFailureKind::PermissionDenied, 0, "may be healthy"),
+            (CheckFailureKind::Other, 0, "heartprobe agent"),
+        ] {
+            for kind in [IncidentKind::Service, IncidentKind::Zombie] {
+                let check = FailedCheck {
+                    service: "app".into(),
+                    failure: CheckFailure::new(reason, number, b"", b""),
+                };
+                let step = step(
+                    |it| (it.headline.kind, it.check) = (kind, Some(check.clone())),
+                    &[],
+                );
+                assert!(step.contains(expected), "{step}");
+            }
+        }
     }
 
     #[test]
@@ -310,7 +341,7 @@ mod tests {
             &[(Probe::Heartprobe, Cause::Behind("fra".into()))],
         );
         assert!(
-            step.contains("uplink of fra") && !step.contains("agent"),
+            step.contains("uplink of router/fra") && !step.contains("agent"),
             "{step}"
         );
     }

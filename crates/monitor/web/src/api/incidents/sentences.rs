@@ -8,7 +8,7 @@ mod summaries;
 
 use std::collections::BTreeSet;
 
-use heartprobe_fleet::{Probe, TargetId};
+use heartprobe_fleet::{Probe, ShownTarget, TargetId};
 use heartprobe_incident_types::{
     CrashLoop, Incident, IncidentKind, IncidentScope, MeshScope, PagingIndex, Pattern, Rule,
     Severity,
@@ -24,7 +24,7 @@ use heartprobe_history::{
 };
 use heartprobe_live::events::Subject;
 
-use super::first_step;
+use super::{check_step, first_step};
 use crate::api::paging::PagingReport;
 
 /// Returns examples of an enum, and does not compile while a variant has none.
@@ -165,7 +165,11 @@ fn first_step_lines() -> Vec<String> {
     let probes = [Probe::Heartprobe, Probe::Icmp, Probe::Stamp, Probe::Http];
     let (causes, mut steps) = (causes::all(), BTreeSet::new());
     for incident in incidents() {
-        let parent = first_step::parent(&incident);
+        let parent = first_step::parent(&incident).map(|id| ShownTarget {
+            id: id.clone(),
+            ambiguous: false,
+        });
+        let parent = parent.as_ref();
         // The advice for a member follows that for the scope, so one scope shows it all.
         if incident.headline.scope == IncidentScope::Target(target("web", "web-1")) {
             let members = (probes.iter())
@@ -176,6 +180,8 @@ fn first_step_lines() -> Vec<String> {
         }
         steps.insert(first_step::choose(&incident, parent, std::iter::empty()));
     }
+    let checks = causes.iter().flat_map(Cause::checks);
+    steps.extend(checks.filter_map(|check| check_step::choose(&check.failure).map(str::to_owned)));
     steps.into_iter().collect()
 }
 
