@@ -123,12 +123,13 @@ impl ActionReport<'_> {
             .services
             .iter()
             .filter_map(|&index| self.fleet.service(index));
+        let shown = |target| self.fleet.shown(self.fleet.id_of(target));
         let services = services.filter_map(|service| {
             let target = self.fleet.host_of(service)?;
-            Some(format!("{} {}", target.label(), service.name))
+            Some(format!("{} {}", shown(target), service.name))
         });
         let names = targets
-            .map(|target| target.label().to_string())
+            .map(|target| shown(target).to_string())
             .chain(services);
         let count = coverage.targets.len() + coverage.services.len();
         let mut names: Vec<_> = names.take(NAMED).collect();
