@@ -57,7 +57,8 @@ fn names(page: &ServiceNamePage) -> String {
         let [up, hosts] = [summary.up, summary.hosts].map(|count| number(count as u32));
         let reasons = summary.reasons.iter().map(|reason| {
             let hosts = number(reason.hosts as u32);
-            format!("{hosts} {}: {}", reason.state, reason.cause)
+            let cause = without_name(&summary.service, &reason.cause);
+            format!("{hosts} {}: {cause}", reason.state)
         });
         [
             summary.service.clone(),
@@ -78,7 +79,8 @@ fn hosts(page: &ServicePage) -> String {
             ""
         };
         let effects = words::effects(&service.actions);
-        let why: Vec<_> = [verdict.cause.clone()].into_iter().chain(effects).collect();
+        let cause = without_name(&service.report.service, &verdict.cause);
+        let why: Vec<_> = [cause.to_owned()].into_iter().chain(effects).collect();
         [
             service.id.group.to_string(),
             service.id.target.to_string(),
@@ -92,6 +94,13 @@ fn hosts(page: &ServicePage) -> String {
         rows,
         page.next.is_some(),
     )
+}
+
+/// Returns a cause without the name of the service before a failed check.
+fn without_name<'a>(service: &str, cause: &'a str) -> &'a str {
+    let rest = cause.strip_prefix(service);
+    rest.and_then(|rest| rest.strip_prefix(": "))
+        .unwrap_or(cause)
 }
 
 fn table<const N: usize>(
@@ -114,4 +123,17 @@ fn table<const N: usize>(
         "{}{more}",
         fmt::from_fn(|f| write_table(f, &rows, Alignment::Left))
     )
+}
+
+#[test]
+fn reason_does_not_repeat_the_name_of_its_service() {
+    let reason = |cause| serde_json::json!({"hosts": 1, "state": "dead", "cause": cause});
+    let reasons = ["shop: HTTP 503", "shop reported failure"].map(reason);
+    let shop = serde_json::json!({"service": "shop", "hosts": 6, "up": 4, "reasons": reasons});
+    let page = serde_json::json!({"services": [shop], "states": {}});
+    let text = names(&serde_json::from_value(page).unwrap());
+    assert!(
+        text.ends_with("1 dead: HTTP 503; 1 dead: shop reported failure\n"),
+        "{text}"
+    );
 }

@@ -6,7 +6,7 @@ import { ask } from './api.js';
 import { showCounts } from './counts.js';
 import { NOT_UP, WORST_FIRST, stateMark } from './states.js';
 import { table } from './table.js';
-import { element, number, showParts, since } from './text.js';
+import { element, number, serviceCause, showParts, since } from './text.js';
 
 /** How many are listed. */
 const LISTED = 200;
@@ -46,7 +46,7 @@ export function show([{ services, next }, names], view) {
 
 function summaryRow({ service, hosts, up, reasons }, view) {
     const worst = WORST_FIRST.find((state) => reasons.some((reason) => reason.state === state)) ?? 'up';
-    const causes = reasons.map((reason) => `${number(reason.hosts)} ${reason.state}: ${reason.cause}`);
+    const causes = reasons.map((reason) => `${number(reason.hosts)} ${reason.state}: ${serviceCause(service, reason.cause)}`);
     const report = element('a', { href: addressOf({ page: 'report', group: view.group, service }) }, 'availability');
     return [stateMark(worst, `${number(up)} of ${number(hosts)} up`), name({ service }, view), causes.join('; '), report];
 }
@@ -60,6 +60,6 @@ function host({ group, target }, { service }) {
     return element('span', {}, element('a', { href: addressOf({ group, target }) }, target), ' ', inGroup);
 }
 
-function why({ cause, flapping }) {
-    return flapping ? `${cause}; flapping` : cause;
+function why({ service, cause, flapping }) {
+    return serviceCause(service, cause) + (flapping ? '; flapping' : '');
 }

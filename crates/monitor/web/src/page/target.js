@@ -14,11 +14,14 @@ import { withSlowness } from './slow.js';
 import { askSmoke, smokeSection, smokeSignature } from './smoke.js';
 import { hostMark, stateAfter, stateMark } from './states.js';
 import { list, table } from './table.js';
-import { duration, element, milliseconds, number, showParts, since } from './text.js';
+import { duration, element, milliseconds, number, serviceCause, showParts, since } from './text.js';
 import { timeline } from './timeline.js';
 
 /** How many changes are listed. */
 const LISTED = 20;
+
+/** For this long after a failure or an action, the changes come before the graphs, ms. */
+const RECENT = 24 * 3_600_000;
 
 /** The timeline needs more. */
 const askChanges = lastEvents(300);
@@ -71,18 +74,20 @@ export function show({ found, changes, smoke, open }, { group, target }, monitor
     const canBeSilenced = maintenance === null && (found.behind || ['dead', 'zombie'].includes(state));
     // In its first hour the scale of the states changes all the time.
     const moment = monitor.age_seconds < 3600 ? Date.now() : Math.floor(Date.now() / 60_000);
+    const isEventful = changes.some(({ time, to, action }) => (action || ['dead', 'zombie'].includes(to)) && Date.now() - Date.parse(time) < RECENT);
     showParts(page, [
         ...name,
         [[state, found.behind, begin, cause, flapping, maintenance, found.paging, found.lossy && found.loss, found.mtu_limit, found.actions], () => verdict(found)],
         [[group, canBeSilenced], () => element('p', { hidden: !canBeSilenced }, 'Is it under repair? ', maintenanceCommand([`${group}/${target}`]))],
         // The age of the last beat is news, too.
         [[found.services, found.services.map((service) => service.beat_age_seconds)], () => services(found.services)],
+        ...(isEventful ? [past] : []),
         [found.recent_rtt_seconds, () => pings(found)],
         graph,
         [[changes, state, moment], () => timeline(found, changes, monitor.age_seconds)],
         [[found.pings, found.rtt_seconds, found.labels, found.cpu_load], () => properties(found)],
         [found.votes, () => monitors(found.votes)],
-        past,
+        ...(isEventful ? [] : [past]),
     ]);
 }
 
@@ -139,7 +144,7 @@ function hostTime({ host_time_seconds: own, rtt_seconds: rtt }) {
 function services(services) {
     const rows = services.map((service) => {
         const age = service.beat_age_seconds;
-        return [service.service, stateMark(service.state), since(service), service.cause, age === null ? 'never' : `${duration(age)} ago`];
+        return [service.service, stateMark(service.state), since(service), serviceCause(service.service, service.cause), age === null ? 'never' : `${duration(age)} ago`];
     });
     return table('Services', ['Service', 'State', 'Since', 'Why', 'Last beat'], rows);
 }
@@ -154,7 +159,7 @@ function history(changes) {
         since({ since: event.time }),
         event.service ?? '',
         event.action ? 'action' : event.to ? stateMark(stateAfter(event)) : 'removed',
-        event.explanation,
+        event.service ? serviceCause(event.service, event.explanation) : event.explanation,
     ]);
     return table('Changes', ['Time', 'Service', 'State', 'Why'], rows);
 }

@@ -95,3 +95,13 @@ export function updateAges() {
 export function hostName({ group, target, ambiguous }) {
     return ambiguous ? `${group}/${target}` : target;
 }
+
+/**
+ * Returns a cause without the name of the service before a failed check, for a row that has the name.
+ * @param {string} service
+ * @param {string} cause
+ * @returns {string}
+ */
+export function serviceCause(service, cause) {
+    return cause.startsWith(`${service}: `) ? cause.slice(service.length + 2) : cause;
+}
