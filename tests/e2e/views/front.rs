@@ -1,9 +1,12 @@
 //! The front screen: what comes first, and the outage of a site.
 
+use std::time::Duration;
+
 use heartprobe_tests::{
     browser::Browser,
     daemon::{Daemon, reflect},
     net::Net,
+    process::eventually,
     require_root,
 };
 use serde_json::json;
@@ -44,6 +47,21 @@ const OTHER_ANSWERS: &str = "
         answer.graphs?.forEach((graph) => (graph.steps = []));
         return Response.json({ ...answer, up_but_drained: { count: 3, targets: [{ group: 'batch', target: '198.19.4.1' }] } });
     };";
+
+#[test]
+fn unused_addresses_of_a_network_get_no_graphs() {
+    require_root!();
+    let net = Net::new();
+    let config = "defaults: {probe: icmp, interval: 1s, timeout: 900ms, late_after: 900ms}
+groups: [{name: lan, targets: [198.19.0.1, 198.18.64.0/29, {name: nas, address: 198.18.64.9}]}]";
+    let daemon = Daemon::run(&net.monitor, config);
+    let has_two = || daemon.json("latency/fleet")["count"] == 2;
+    assert!(
+        eventually(Duration::from_mins(1), has_two),
+        "{}",
+        daemon.json("latency/fleet")
+    );
+}
 
 #[test]
 fn first_screen_says_what_is_broken() {

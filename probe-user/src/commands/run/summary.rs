@@ -70,6 +70,16 @@ impl HostResult {
         self.pings.received() > 0
     }
 
+    /// Returns its cause without the count of missed pings, which depends on when the run ended.
+    fn reason(&self) -> Cause {
+        match self.cause.clone() {
+            Cause::Missed(_) => Cause::Missed(0),
+            Cause::NoNeighbour(_) => Cause::NoNeighbour(0),
+            Cause::Rejected(_, reason, by) => Cause::Rejected(0, reason, by),
+            cause => cause,
+        }
+    }
+
     fn loss(&self) -> Option<f64> {
         let (sent, received) = (self.pings.sent, self.pings.received());
         (sent > 0).then(|| 1.0 - f64::from(received) / f64::from(sent))
@@ -200,12 +210,21 @@ fn write_silent(
     if hosts.len() > FEW {
         return write_ranges(f, title, hosts, style);
     }
-    if hosts.len() > MAX_REPEATS && hosts.iter().all(|host| host.cause == hosts[0].cause) {
-        write_ranges(f, title, hosts, style)?;
-        return writeln!(f, "  {}", hosts[0].cause);
-    }
-    for HostResult { name, pings, cause } in hosts {
-        writeln!(f, "{name}: {} sent, 0 received: {cause}", pings.sent)?;
+    let mut rest = hosts.to_vec();
+    while let Some(reason) = rest.first().map(|host| host.reason()) {
+        let alike: Vec<_> = rest
+            .extract_if(.., |host| host.reason() == reason)
+            .collect();
+        // The lowest count of missed pings holds for all of them.
+        let least = alike.iter().min_by_key(|host| host.cause.facts().number);
+        if let Some(least) = least.filter(|_| alike.len() > MAX_REPEATS) {
+            write_ranges(f, title, &alike, style)?;
+            writeln!(f, "  {}", least.cause)?;
+            continue;
+        }
+        for HostResult { name, pings, cause } in alike {
+            writeln!(f, "{name}: {} sent, 0 received: {cause}", pings.sent)?;
+        }
     }
     Ok(())
 }
@@ -308,6 +327,30 @@ no reply from 252 hosts:  10.0.0.1  10.0.0.3-10.0.0.8  10.0.0.10-10.0.0.254
         let text = summary(11, |_| &[]);
         assert!(text.contains("11 hosts:  10.0.0.1-10.0.0.11\n"), "{text}");
         assert_eq!(text.matches(&Cause::PortClosed.to_string()).count(), 1);
+    }
+
+    #[test]
+    fn silent_hosts_share_a_line_although_their_counts_differ() {
+        let host = |host: u32| HostResult {
+            name: format!("192.0.2.{host}"),
+            pings: PingCounts {
+                sent: 8,
+                ..PingCounts::default()
+            },
+            cause: match host {
+                9 => Cause::NameUnresolved,
+                _ => Cause::Missed(7 + host % 2),
+            },
+        };
+        let hosts = (1..=9).map(host).collect();
+        let expected = "--- heartprobe statistics ---
+no reply from 8 hosts:  192.0.2.1-192.0.2.8
+  no reply to 7 probes in a row
+192.0.2.9: 8 sent, 0 received: the host's DNS name does not resolve
+0 of 9 hosts replied in 8 s
+";
+        let style = SummaryStyle::default();
+        assert_eq!(text(hosts, Duration::from_secs(8), style), expected);
     }
 
     #[test]

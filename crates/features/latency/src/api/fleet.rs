@@ -9,10 +9,11 @@ use axum::{
     extract::{Query, State as Shared},
     response::Response,
 };
-use heartprobe_fleet::Fleet;
+use heartprobe_fleet::{Fleet, Name, TargetId};
 use heartprobe_http::problem::Problem;
-use heartprobe_live::incidents::report::rfc3339;
+use heartprobe_live::{incidents::report::rfc3339, snapshot::Live};
 use heartprobe_os::clock;
+use heartprobe_verdicts::verdict::State;
 use heartprobe_web::{
     WebState,
     api::{
@@ -39,6 +40,10 @@ const GRAPHS: usize = 6;
 
 /// A fleet without sites shows its hosts up to this size.
 const MAX_HOSTS: usize = 50;
+
+/// A fleet is a sparse network if more addresses than this, and most of all, have never answered.
+/// The web UI's list of hosts has the same rule.
+const FEW_UNUSED: usize = 5;
 
 /// The whole period is read for at most this many sites or groups.
 const MAX_RANKED: usize = 1_000;
@@ -98,8 +103,9 @@ pub(super) async fn get_fleet(
         query.order.unwrap_or(Order::Troubled),
         query.skip.0 as usize,
     );
+    let unused = unused_addresses(live, &fleet);
     let read = move |_: &Path| {
-        let mut members = members(&board, &fleet);
+        let mut members = members(&board, &fleet, &unused);
         (page.recorded, page.count) = (true, members.len());
         if members.len() > MAX_RANKED {
             members = worst_at_end(&folder, &members, tier, &times, order)?;
@@ -119,15 +125,35 @@ pub(super) async fn get_fleet(
     Ok(answer(&read_history(&shared, read).await?))
 }
 
-fn members(board: &LatencyBoard, fleet: &Fleet) -> Vec<Member> {
+/// Returns the unused addresses of a small, sparse network. As the worst hosts, they would fill
+/// the first page with empty graphs.
+fn unused_addresses(live: &Live, fleet: &Fleet) -> Vec<TargetId> {
+    if fleet.len() > MAX_HOSTS {
+        return Vec::new();
+    }
+    let overview = live.overview();
+    let readings = overview.own.readings(None);
+    let unused = readings.filter(|host| {
+        let is_dead = host.verdict.state() == State::Dead;
+        is_dead && host.class.pinged && host.pongs() == 0 && host.target.name == Name::Address
+    });
+    let unused: Vec<_> = unused
+        .map(|host| overview.own.fleet.id_of(host.target))
+        .collect();
+    let is_sparse = unused.len() > FEW_UNUSED.max(fleet.len() / 2) && unused.len() < fleet.len();
+    if is_sparse { unused } else { Vec::new() }
+}
+
+fn members(board: &LatencyBoard, fleet: &Fleet, unused: &[TargetId]) -> Vec<Member> {
     let outline = board.outline.load();
     let hosts = || fleet.iter().map(|(_, target)| target);
     if outline.sites.is_empty()
         && fleet.len() <= MAX_HOSTS
         && hosts().all(|host| board.records_hosts(fleet.class_of(host)))
     {
-        hosts()
-            .map(|host| Member::host(&fleet.id_of(host)))
+        let ids = hosts().map(|host| fleet.id_of(host));
+        ids.filter(|id| !unused.contains(id))
+            .map(|id| Member::host(&id))
             .collect()
     } else {
         let sites = outline.sites.iter();

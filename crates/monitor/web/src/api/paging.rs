@@ -95,6 +95,10 @@ impl PagingReport {
             .map(|id| format!(", incident {id}"))
             .unwrap_or_default();
         let [message, present, future] = match self.severity {
+            // Without a rule, the monitor does not know whether anything alerts.
+            Some(Severity::Critical) if self.deliveries.is_empty() => {
+                ["Page", "Open as critical", "Will page"]
+            }
             Some(Severity::Critical) => ["Page", "Alerting", "Will page"],
             Some(Severity::Info) => [
                 "Message",
@@ -174,7 +178,7 @@ mod tests {
         for (mut paging, expected) in [
             (
                 json!({"state": "paged", "severity": "critical", "opened": "23:14", "incident": "fb"}),
-                "Alerting since 23:14, incident fb.",
+                "Open as critical since 23:14, incident fb.",
             ),
             (
                 json!({"state": "paged", "severity": "critical", "opened": "23:14", "deliveries": [

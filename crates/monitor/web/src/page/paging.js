@@ -21,7 +21,9 @@ const VERBS = {
  */
 export function pagingSentence({ state, reason, due, incident, opened, severity, deliveries = [] }) {
     const at = (time) => (Math.abs(new Date(time) - Date.now()) < 12 * 3_600_000 ? TIME : DAY).format(new Date(time));
-    const [message, present, future] = VERBS[severity] ?? VERBS.warning;
+    const [message, verb, future] = VERBS[severity] ?? VERBS.warning;
+    // Without a rule, the monitor does not know whether anything alerts.
+    const present = severity === 'critical' && deliveries.length === 0 ? 'Open as critical' : verb;
     if (state === 'waiting') {
         return element('span', {}, element('b', {}, due ? `${future} by ${at(due)}` : 'No alert yet'), `: ${reason}.`);
     }
