@@ -23,6 +23,9 @@ use crate::WebState;
 /// The most properties in an answer.
 const LISTED: usize = 5;
 
+/// Unrelated hosts often share a network, so fewer than this many must be half of their network.
+const MIN_IN_NETWORK: u32 = 10;
+
 /// Which targets are asked for.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -90,12 +93,13 @@ fn read(live: &Live, states: &StateList) -> CommonReport {
     let findings =
         (bad.len() > 1).then(|| search(&live.incidents.domains(&overview.fleet), &question).0);
     let common = findings.into_iter().flatten().filter_map(|finding| {
+        let targets = finding.hosts.len() as u32;
+        let is_many = targets >= MIN_IN_NETWORK || 2 * targets >= finding.size;
         let (label, value) = match finding.scope {
             IncidentScope::Labels(mut labels) => labels.pop()?,
-            IncidentScope::Network(prefix) => ("network".to_owned(), prefix),
+            IncidentScope::Network(prefix) if is_many => ("network".to_owned(), prefix),
             _ => return None,
         };
-        let targets = finding.hosts.len() as u32;
         Some(CommonLabel {
             label,
             value,

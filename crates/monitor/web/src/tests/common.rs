@@ -75,3 +75,32 @@ fn common_label_is_found_also_if_most_hosts_are_dead() {
     }
     server.stop();
 }
+
+#[test]
+fn network_is_common_only_to_many_of_its_hosts() {
+    for (dead, is_common) in [(3, false), (10, true)] {
+        let target = |number: u32| {
+            let network = if number < 20 { 18 } else { 19 };
+            let address = Ipv4Addr::new(198, network, (number / 200) as u8, (number % 200) as u8);
+            Some(Target {
+                address: Some((address, 4862).into()),
+                ..Target::default()
+            })
+        };
+        let live = Live::new(Arc::new(Table::in_memory(2_000).unwrap()), 2_000, 1);
+        let fleet = Fleet::of_group("web", (0..2_000).map(target).collect());
+        live.fleet.store(Arc::new(fleet));
+        for host in (0..dead).map(TargetIndex) {
+            let verdict = Verdict::new(State::Dead, &Cause::Missed(3), Moment(0));
+            live.published.verdicts.set(host, verdict);
+        }
+        let mut server = Server::start(Exporter {
+            live: Arc::new(live),
+            metrics: Arc::default(),
+            sources: Vec::new(),
+        });
+        let common = server.get("/api/v1/common?state=dead").text().to_owned();
+        assert_eq!(common.contains("198.18."), is_common, "{common}");
+        server.stop();
+    }
+}
