@@ -8,7 +8,7 @@ use std::{env, path::Path, process::ExitCode, thread, time::Duration};
 use heartprobe_tests::{daemon::heartprobe, net::Net, privilege, process::Process};
 
 /// The history that the pictures show: more than one cycle of the demo's faults.
-const SHOWN: Duration = Duration::from_secs(150);
+const SHOWN: Duration = Duration::from_secs(160);
 
 /// What the pictures are drawn with.
 const PROGRAMS: [&str; 4] = ["chromedriver", "chromium", "ethtool", "ip"];

@@ -173,6 +173,20 @@ fn screen_stays_intact_while_a_rack_fails() {
 }
 
 #[test]
+fn screen_shows_the_drain_and_the_restart_of_the_hung_service() {
+    require_root!();
+    let net = Net::new();
+    let screen = Screen::run(&net, "demo", SIZES[1]);
+    // Each wait is shorter than the time until the hang.
+    for text in ["1/6", "2/6", "reboots", "3/6"] {
+        screen.until_shown(&[text]);
+    }
+    screen.until_shown(&["action", "drained by rule drain"]);
+    screen.until_shown(&["action", "rule restart"]);
+    screen.quit();
+}
+
+#[test]
 fn page_shows_the_timing_and_the_story() {
     require_root!("chromedriver", "chromium");
     let net = Net::new();

@@ -20,7 +20,7 @@ actions:                  # the hung service returns once story.rs finds the fil
   - name: restart
     groups: [db]
     states: [zombie]
-    for: 6s
+    for: 15s
     command: {start: [/bin/sh, -c, 'echo "$HEARTPROBE_TARGET" >"$0/restarted"', $folder]}
 
 defaults:

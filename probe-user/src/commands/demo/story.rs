@@ -11,7 +11,7 @@ use std::{
 use super::fleet::{CACHE, DB, Host, RACKS, REROUTED_SITE, SLOW_RACK, WEB};
 
 /// The length of the story in seconds.
-const ROUND: u64 = 150;
+const ROUND: u64 = 160;
 
 /// The seconds of the reroute. It outlasts its scene, so that the graphs show a clear step.
 const REROUTE: Range<u64> = 32..90;
@@ -91,10 +91,10 @@ impl Scene {
             // Only once, because a reboot in every round would add up to a rolling restart.
             48..60 if seconds < ROUND => Self::Reboot(host(12, WEB)),
             32..60 => Self::Reroute,
-            60..76 => Self::ServiceHangs(host(17, DB)),
-            76..91 => Self::Overload(host(2, CACHE)),
-            91..113 => Self::Partition(rack(22)),
-            113..128 => Self::BackupFails,
+            60..86 => Self::ServiceHangs(host(17, DB)),
+            86..101 => Self::Overload(host(2, CACHE)),
+            101..123 => Self::Partition(rack(22)),
+            123..138 => Self::BackupFails,
             _ => Self::Recovered,
         }
     }

@@ -2,12 +2,15 @@
 
 mod compat;
 
-use std::time::{Duration, Instant, SystemTime};
+use std::{
+    collections::HashSet,
+    time::{Duration, Instant, SystemTime},
+};
 
 use heartprobe_fleet::TargetId;
 use heartprobe_web::api::{
     delays::DelayReport,
-    events::{EventPage, ListedEvent},
+    events::ListedEvent,
     states::FleetStates,
     summary::FleetSummary,
     target::TargetDetail,
@@ -106,7 +109,7 @@ pub struct TopAnswer {
     pub lists_outliers: bool,
     /// The groups' round-trip times and loss; `None` from an older monitor.
     pub delays: Option<DelayReport>,
-    /// The last events, newest first.
+    /// The last events and steps of actions, newest first.
     pub events: Vec<ListedEvent>,
     /// The target whose details are shown.
     pub opened: Option<TargetDetail>,
@@ -267,17 +270,22 @@ impl LastEvents {
             ("limit", Some(LISTED.to_string())),
             ("since", since.map(|age| format!("{}s", age.as_secs()))),
         ]);
-        let page: EventPage<ListedEvent> = api
-            .get(&format!("events?{limits}&{}", self.filters))
-            .await?;
-        let newest = self.events.first().map_or(0, |listed| listed.event.id);
-        let new = page
-            .events
-            .into_iter()
-            .filter(|listed| listed.event.id > newest);
-        self.events.splice(..0, new);
-        self.events.truncate(LISTED);
+        let page = compat::events(api, &format!("{limits}&{}", self.filters)).await?;
+        self.add(page.events);
         self.asked = Some(begin);
         Ok(self.events.clone())
+    }
+
+    /// Adds those of the newest events that are not known yet. Steps of actions have no rising ids.
+    fn add(&mut self, mut page: Vec<ListedEvent>) {
+        let newest = self.events.iter().map(|listed| listed.event.id).max();
+        let steps = self.events.iter().filter_map(|known| known.action.as_ref());
+        let steps: HashSet<_> = steps.map(|step| &step.id).collect();
+        page.retain(|listed| match &listed.action {
+            Some(step) => !steps.contains(&step.id),
+            None => listed.event.id > newest.unwrap_or(0),
+        });
+        self.events.splice(..0, page);
+        self.events.truncate(LISTED);
     }
 }

@@ -154,14 +154,17 @@ pub fn draw_events(frame: &mut Frame<'_>, area: Rect, answer: &TopAnswer, cursor
     let subject_width = widest(subjects.iter(), NAME);
     let widths = [AGE, subject_width, 2 * STATE + 1];
     let rest = rest(area, &widths);
-    let events = answer.events.iter().map(|listed| &listed.event);
-    let rows = events.zip(&subjects).map(|(event, subject)| {
+    let events = answer.events.iter();
+    let rows = events.zip(&subjects).map(|(listed, subject)| {
+        let event = &listed.event;
         let age = answer.at.duration_since(event.happened());
         let [from, to] = [event.from, event.to].map(|state| state.map_or("-", State::name));
         Row::new([
             Line::from(format!(" {}", short(age.unwrap_or_default().as_secs_f64()))),
             fitted(Line::from(&**subject), subject_width),
-            Line::from(if from == to {
+            Line::from(if listed.action.is_some() {
+                vec!["action".bold()]
+            } else if from == to {
                 vec!["still ".into(), state(to)]
             } else {
                 vec![state(from), " → ".into(), state(to)]

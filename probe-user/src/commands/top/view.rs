@@ -67,8 +67,8 @@ pub struct TopView {
     pub groups: Cursor<String>,
     /// The one in the list of targets.
     pub targets: Cursor<TargetId>,
-    /// The one in the list of events.
-    pub events: Cursor<u64>,
+    /// The one in the list of events, by the ids of the event and of an action's step.
+    pub events: Cursor<(u64, Option<String>)>,
     /// Whether the screen stays as it is.
     pub is_held: bool,
     /// Whether keys write the text that targets are searched by.
@@ -291,7 +291,12 @@ impl TopView {
         let groups: Vec<_> = groups.map(|group| group.group.clone()).collect();
         let targets = answer.targets.targets.iter();
         let targets: Vec<_> = targets.map(|target| target.id.clone()).collect();
-        let events: Vec<_> = answer.events.iter().map(|listed| listed.event.id).collect();
+        let events: Vec<_> = (answer.events.iter())
+            .map(|listed| {
+                let step = listed.action.as_ref().map(|step| step.id.clone());
+                (listed.event.id, step)
+            })
+            .collect();
         self.groups.step(lines(TopList::Groups), &groups);
         self.targets.step(lines(TopList::Targets), &targets);
         // The events of an opened target are another list.

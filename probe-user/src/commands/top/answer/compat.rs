@@ -1,6 +1,9 @@
 //! Asks older monitors.
 
-use heartprobe_web::api::targets::TargetPage;
+use heartprobe_web::api::{
+    events::{EventPage, ListedEvent},
+    targets::TargetPage,
+};
 
 use super::{PINGS, TROUBLE, TopQuery, targets};
 use crate::commands::{api::ApiClient, compat::TooOld};
@@ -16,5 +19,13 @@ pub(super) async fn list(api: &ApiClient, wanted: &TopQuery) -> anyhow::Result<T
             }
             page => return page,
         }
+    }
+}
+
+/// Asks for events with the steps of actions, and again without these if the monitor lacks them.
+pub(super) async fn events(api: &ApiClient, query: &str) -> anyhow::Result<EventPage<ListedEvent>> {
+    match api.get(&format!("events?actions=true&{query}")).await {
+        Err(error) if TooOld::lacks(&error, "actions") => api.get(&format!("events?{query}")).await,
+        page => page,
     }
 }
