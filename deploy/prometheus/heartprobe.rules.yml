@@ -8,7 +8,7 @@ groups:
   # min             An incident that has ended is 0 and its id is never used again, so one monitor that reports the end is enough.
   # max_over_time   The fallback has the peak, because the message of a resolved alert repeats its last text.
   # query           The monitor's sentence changes. As a label it would make a new alert each time.
-  # else            The fallback, for monitors up to 0.5.0, during failed scrapes, and in Grafana, which cannot query there.
+  # else            The fallback, for monitors up to 0.5.0, during failed scrapes, and in most rules for Grafana.
   #                 It omits a count of 1, which is also the value of an open incident whose hosts have all recovered.
   - name: heartprobe-outages
     rules:

@@ -1,9 +1,6 @@
 //! Prometheus' alerting rules as Grafana-managed ones, for those who alert by Grafana itself.
-//!
-//! Each rule has one query. A second one could fetch the monitor's sentence for the summary, but
-//! Grafana takes a failed query for No Data unless the condition depends on it, and would resolve
-//! all alerts of the rule. A condition that depends on it would get the sentence as a label. See
-//! `queryDataResponseToExecutionResults` in Grafana's `pkg/services/ngalert/eval/eval.go`.
+
+mod sentence;
 
 use std::{collections::BTreeMap, fs, path::Path};
 
@@ -22,13 +19,17 @@ const INTERVAL: &str = "20s";
 const ABSENT: &str = "HeartprobeMonitorAbsent";
 
 /// Selects nothing, but reads all that the rules of incidents read, and so fails when they do.
-const INCIDENT_CANARY: &str =
-    "count(last_over_time(heartprobe_incident_affected[1d]) or heartprobe:dropped_incidents) < 0";
+const INCIDENT_CANARY: &str = "count(last_over_time(heartprobe_incident_affected[1d]) \
+    or heartprobe_incident_text or heartprobe:dropped_incidents) < 0";
+
+/// Each series above this value is an alert, also a 0.
+const THRESHOLD: i32 = -1;
 
 /// The alerts that are about failed scrapes, and so must not bridge them.
 const ABOUT_SCRAPES: [&str; 3] = [ABSENT, "HeartprobeClusterAbsent", "HeartprobeMonitorDown"];
 
-/// The alerts whose fallback lacks the reason of a failed check.
+/// The alerts that get the monitor's sentence, because the fallback lacks the reason of a failed
+/// check. That doubles the cost of their queries.
 const ABOUT_CHECKS: [&str; 2] = ["HeartprobeServiceDead", "HeartprobeTargetZombie"];
 
 /// Ends the part of a summary that quotes the monitor. The fallback follows.
@@ -158,16 +159,22 @@ impl Alert {
             expression if ABOUT_SCRAPES.contains(&&*self.name) => expression.to_owned(),
             expression => bridge_failed_scrapes(expression),
         };
-        restrict_to_kind(&file.inline_recordings(expression))
+        let alerts = restrict_to_kind(&file.inline_recordings(expression));
+        if self.has_sentence() {
+            sentence::query(&alerts)
+        } else {
+            alerts
+        }
+    }
+
+    fn has_sentence(&self) -> bool {
+        ABOUT_CHECKS.contains(&&*self.name)
     }
 
     /// Returns what the description must add to be true in Grafana.
     fn caveat(&self) -> &'static str {
         if self.name == ABSENT {
             " This alert also fires when Grafana cannot query the incidents."
-        } else if ABOUT_CHECKS.contains(&&*self.name) {
-            " Open the link first: only it says why an agent's check fails, and what was tried. \
-             Maintenance and removal also resolve this alert; the link says how it ended."
         } else if self
             .annotations
             .values()
@@ -187,18 +194,15 @@ impl Alert {
                 .split_once(END_OF_QUOTE)
                 .map_or(&**text, |(_, fallback)| fallback);
             let text = text.split_once(NOTE_QUERY).map_or(text, |(text, _)| text);
-            let caveat = if name == "description" {
-                self.caveat()
-            } else {
-                ""
+            let text = match &**name {
+                "description" => format!("{text}{}", self.caveat()),
+                "summary" if self.has_sentence() => sentence::summary(text),
+                _ => text.to_owned(),
             };
-            (
-                name.clone(),
-                format!("{text}{caveat}")
-                    .replace("$labels", ".Labels")
-                    .replace("$value", ".Values.query.Value")
-                    .into(),
-            )
+            let text = text
+                .replace("$labels", ".Labels")
+                .replace("$value", ".Values.query.Value");
+            (name.clone(), text.into())
         };
         let annotations: serde_json::Map<_, _> = self.annotations.iter().map(template).collect();
         let on_error = match &*self.name {
@@ -219,11 +223,10 @@ impl Alert {
                     "model": {"refId": "query", "expr": self.query(file), "instant": true, "range": false},
                 },
                 {
-                    // Whatever the query returns is an alert, also a 0.
                     "refId": "fires", "datasourceUid": "__expr__", "relativeTimeRange": {"from": 0, "to": 0},
                     "model": {
                         "refId": "fires", "type": "threshold", "expression": "query",
-                        "conditions": [{"evaluator": {"type": "gt", "params": [-1]}}],
+                        "conditions": [{"evaluator": {"type": "gt", "params": [THRESHOLD]}}],
                     },
                 },
             ],
@@ -234,6 +237,9 @@ impl Alert {
             "execErrState": on_error,
             "isPaused": false,
         });
+        if let Some(data) = rule["data"].as_array_mut().filter(|_| self.has_sentence()) {
+            data.extend(sentence::expressions());
+        }
         if let Some(time) = &self.keep_firing_for {
             rule["keepFiringFor"] = time.as_str().into();
         }
@@ -311,12 +317,14 @@ mod tests {
     }
 
     #[test]
-    fn page_without_the_reason_of_a_check_says_where_it_is() {
-        let rules = shipped();
-        for name in ABOUT_CHECKS {
-            let rule = rules.iter().find(|rule| rule["title"] == name).unwrap();
-            let description = rule["annotations"]["description"].as_str().unwrap();
-            assert!(description.contains("why an agent's check fails"), "{name}");
+    fn condition_depends_only_on_the_one_query() {
+        for rule in shipped() {
+            let data = rule["data"].as_array().unwrap();
+            let queries = data.iter().filter(|one| one["datasourceUid"] != "__expr__");
+            let queries: Vec<_> = queries.map(|one| &one["refId"]).collect();
+            assert_eq!(queries, ["query"], "{rule}");
+            let condition = data.iter().find(|one| one["refId"] == rule["condition"]);
+            assert_eq!(condition.unwrap()["model"]["expression"], "query", "{rule}");
         }
     }
 
@@ -338,14 +346,23 @@ mod tests {
             .map(query)
             .filter(|query| query.contains("affected{"));
         for selector in of_incidents.flat_map(|query| query.split("heartprobe_").skip(1)) {
-            let name = selector.split(['{', '[', ' ']).next().unwrap();
-            assert!(absent.contains(&format!("{name}[1d]")), "{name}");
+            let name = selector.split(['{', '[', ' ', ')']).next().unwrap();
+            let range = if selector.starts_with("incident_text)") {
+                " "
+            } else {
+                "[1d]"
+            };
+            assert!(absent.contains(&format!("{name}{range}")), "{name}");
         }
     }
 
     #[test]
     fn failed_query_pages_only_for_the_absent_monitor() {
-        for rule in shipped() {
+        for mut rule in shipped() {
+            // Grafana replaces no variables in the model of a query or an expression.
+            for one in rule["data"].as_array_mut().unwrap() {
+                one["model"].take();
+            }
             assert!(
                 rule.get("missing_series_evals_to_resolve").is_none()
                     && !rule.to_string().contains('$'),
