@@ -8,6 +8,7 @@ use std::{
 use heartprobe_fleet::{BodyPattern, Probe};
 use heartprobe_http::client_config::CREDENTIAL_KEYS;
 use heartprobe_values::duration;
+use heartprobe_verdicts::mtu;
 use heartprobe_yaml::{Entry, Field, Node, Value, problem::Problems};
 
 use super::{
@@ -25,6 +26,9 @@ const PROBERS: [(&str, Probe); 3] = [
     ("tcp", Probe::Tcp),
     ("http", Probe::Http),
 ];
+
+/// The headers of IPv4 and ICMP, bytes.
+const PING_HEADERS: u16 = 28;
 
 /// A module of blackbox_exporter.
 #[derive(Debug, Default)]
@@ -113,11 +117,21 @@ impl ProbeModule {
         self.settings
             .extend(family.map(|family| ("address_family", family.to_owned())));
         let mut left_out = ImportedGroup::default();
+        // blackbox_exporter forbids fragments only in IPv4.
+        let is_ipv4_ping = self.probe == Probe::Icmp && matches!(family, None | Some("ipv4"));
+        let mtu = unfragmented_size(options).filter(|_| is_ipv4_ping);
+        if let Some(size) = mtu {
+            self.settings.push(("mtu", size.to_string()));
+            left_out.note(format!(
+                "A host that loses only packets of {size} bytes gets a warning, and stays up."
+            ));
+        }
         let (is_http, mut http) = (self.probe == Probe::Http, Vec::new());
         for Entry { key, node, .. } in options.entries() {
             let written = on_one_line(node);
             match key.as_str() {
                 "preferred_ip_protocol" | "ip_protocol_fallback" => {}
+                "payload_size" | "dont_fragment" if mtu.is_some() => {}
                 "tls" if matches!(self.probe, Probe::Tcp | Probe::Tls) => {}
                 "valid_status_codes" | "follow_redirects" | "no_follow_redirects" if is_http => {}
                 "source_ip_address" => self.settings.push(("source_address", written)),
@@ -182,6 +196,15 @@ impl ProbeModule {
             format!("follow_redirects: {follows}"),
         ]
     }
+}
+
+/// Returns the size of the IP packets that must not be fragmented, if `mtu` accepts it.
+fn unfragmented_size(options: &Field<'_>) -> Option<u16> {
+    let payload: u16 = on_one_line(options.key("payload_size").node()?)
+        .parse()
+        .ok()?;
+    let size = payload.checked_add(PING_HEADERS)?;
+    (switch(options, "dont_fragment")? && mtu::SIZES.contains(&size)).then_some(size)
 }
 
 /// Reads a boolean. blackbox_exporter reads YAML 1.1, which has more words for them.
@@ -257,6 +280,28 @@ mod tests {
                 settings,
                 Vec::from_iter(family.map(|family| ("address_family", family.to_owned())))
             );
+        }
+    }
+
+    #[test]
+    fn large_ping_that_must_not_be_fragmented_becomes_mtu() {
+        for (options, mtu) in [
+            ("payload_size: 1472, dont_fragment: true", Some("1500")),
+            ("dont_fragment: yes, payload_size: 8972", Some("9000")),
+            ("payload_size: 1472", None),
+            ("payload_size: 1472, dont_fragment: false", None),
+            ("payload_size: 64, dont_fragment: true", None),
+            ("payload_size: 65535, dont_fragment: true", None),
+            (
+                "payload_size: 1452, dont_fragment: true, preferred_ip_protocol: ip6",
+                None,
+            ),
+        ] {
+            let module = module(&format!("{{prober: icmp, icmp: {{{options}}}}}"));
+            let setting = module.settings.iter().find(|(key, _)| *key == "mtu");
+            assert_eq!(setting.map(|(_, size)| &**size), mtu, "{options}");
+            let is_left_out = module.notes.concat().contains("not imported: payload_size");
+            assert_eq!(is_left_out, mtu.is_none(), "{options}");
         }
     }
 

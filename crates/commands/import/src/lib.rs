@@ -6,6 +6,7 @@ mod blackbox;
 mod copy;
 mod document;
 mod encoding;
+mod exporters;
 mod foreign;
 mod fping;
 mod host_list;
@@ -136,9 +137,11 @@ impl ImportArgs {
                     let what = "none of these files has a module that pings, or probes by TCP or HTTP: name the configuration of blackbox_exporter, too";
                     return Ok(Err(what.to_owned()));
                 }
-                self.read(|text, file, problems| {
+                let mut groups = self.read(|text, file, problems| {
                     prometheus::read(text, file, Some(&modules), problems)
-                })?
+                })?;
+                exporters::name_several(&mut groups);
+                groups
             }
         };
         if groups.iter().all(ImportedGroup::is_empty) {

@@ -1,6 +1,6 @@
 //! The configuration that is written.
 
-use std::{fmt, net::IpAddr, time::Duration};
+use std::{collections::BTreeSet, fmt, net::IpAddr, time::Duration};
 
 use foldhash::{HashMap, HashSet};
 use heartprobe_config::labels::unreserved;
@@ -43,6 +43,8 @@ pub struct ImportedGroup {
     pub is_verbatim: bool,
     /// The DSCP of its pings.
     pub dscp: u8,
+    /// The addresses of the blackbox_exporters that probed its targets.
+    pub exporters: BTreeSet<String>,
     /// Keys and their values in YAML.
     pub settings: Vec<(&'static str, String)>,
     /// Keys and the items of their lists in YAML.

@@ -112,6 +112,50 @@ fn import_blackbox(job: &str, list: &str) -> Imported {
 }
 
 #[test]
+fn several_exporters_are_named() {
+    let import = |exporters: [&str; 2], target: &str| {
+        let jobs = exporters.map(|exporter| {
+            format!(
+                "{{job_name: a, metrics_path: /probe, params: {{module: [icmp]}}, static_configs: \
+                 [{{targets: [{exporter}], labels: {{__param_target: {target}}}}}]}}"
+            )
+        });
+        import_blackbox(&format!("scrape_configs: [{}]", jobs.join(", ")), "[]")
+    };
+    let sites = import(["'fra:9115', 'lon:9115'", "'ams:9115'"], "192.0.2.1");
+    for exporters in ["from fra:9115 and lon:9115: ", "from ams:9115: "] {
+        assert!(sites.names(exporters), "{}", sites.text);
+    }
+    assert_eq!(sites.text.matches("the mesh").count(), 1);
+
+    let local = import(["'127.0.0.1:9115'", "'lon:9115'"], "localhost");
+    assert!(local.names("localhost as seen from lon:9115"));
+    assert!(!local.names("localhost as seen from 127"));
+
+    let one = import(["'[::1]:9115'", "'localhost:9116'"], "192.0.2.1");
+    assert!(!one.names("probes from"), "{}", one.text);
+}
+
+#[test]
+fn exporter_of_an_unread_list_is_named() {
+    let keys = "params: {module: [icmp]}\n    http_sd_configs: [{url: 'http://127.0.0.1:9/'}]";
+    let files = [("p.yml", &*blackbox_job(keys)), ("b.yml", MODULES)];
+    let folder = tempfile::tempdir().unwrap();
+    let files = files.map(|(name, text)| {
+        let file = folder.path().join(name);
+        fs::write(&file, text).unwrap();
+        file
+    });
+    let arguments = ImportArgs {
+        from: ImportSource::Blackbox,
+        files: files.into(),
+        address_column: None,
+    };
+    let (text, _) = arguments.convert().unwrap().unwrap();
+    assert!(text.contains("probes from 127.0.0.1:9115: "), "{text}");
+}
+
+#[test]
 fn comments_name_what_is_lost_and_repeat_no_secret() {
     let job = blackbox_job(
         "params: {module: [head]}

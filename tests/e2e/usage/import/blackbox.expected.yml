@@ -13,6 +13,8 @@ groups:
   # mail: not imported: dns_sd_configs _node._tcp.example.org: no icmp, tcp or http module that can be imported
   # pods: not imported: kubernetes_sd_configs: no icmp, tcp or http module that can be imported
   - name: website
+    # not imported: probes from 127.0.0.1:9115: the monitor probes from its own place
+    # To probe from several places, run a monitor in each as a cluster (guides/cluster.md), or turn on the mesh (guides/delay.md).
     probe: http
     http: {valid_status_codes: [2xx], follow_redirects: true}
     interval: 15s
@@ -24,6 +26,7 @@ groups:
       - {name: 'example.org:8080/healthz', address: 'http://example.org:8080/healthz'}
   - name: routers
     # not imported: timeout: 5s: at most 4s
+    # not imported: probes from 127.0.0.1:9115: the monitor probes from its own place
     interval: 15s
     file_sd_configs:
       - {files: ['/etc/prometheus/targets/*.json']}
@@ -33,6 +36,7 @@ groups:
   - name: by_label
     # not imported: payload_size: 1400
     # not imported: timeout: 9s500ms: at most 4s
+    # not imported: probes from blackbox:9115: the monitor probes from its own place
     interval: 15s
     file_sd_configs:
       - {files: ['/etc/prometheus/targets/*.json']}
@@ -44,6 +48,7 @@ groups:
     targets:
       - 192.0.2.3
   - name: by_label-http_2xx
+    # not imported: probes from blackbox:9115: the monitor probes from its own place
     probe: http
     http: {valid_status_codes: [2xx], follow_redirects: true}
     interval: 15s
@@ -62,6 +67,7 @@ groups:
       - 'https://example.org'
   - name: by_label-postgresql
     # not imported: query_response: [{send: 'AAAACATSFi8='}, {expect_bytes: S}]
+    # not imported: probes from blackbox:9115: the monitor probes from its own place
     probe: tcp
     interval: 15s
     timeout: 9s500ms
@@ -74,6 +80,7 @@ groups:
       - {source_labels: [name], target_label: target}
       - {source_labels: [__param_module], regex: postgresql, action: keep}
   - name: by_label-tcp_connect
+    # not imported: probes from blackbox:9115: the monitor probes from its own place
     probe: tcp
     address_family: prefer-ipv6
     source_address: '2001:db8::53'
@@ -90,6 +97,7 @@ groups:
   - name: by_parameter
     # not imported: payload_size: 1400
     # not imported: timeout: 9s500ms: at most 4s
+    # not imported: probes from 127.0.0.1:9115: the monitor probes from its own place
     interval: 15s
     file_sd_configs:
       - {files: ['/etc/prometheus/targets/*.json']}
@@ -98,6 +106,7 @@ groups:
     targets:
       - 192.0.2.4
   - name: by_parameter-http_2xx
+    # not imported: probes from 127.0.0.1:9115: the monitor probes from its own place
     probe: http
     http: {valid_status_codes: [2xx], follow_redirects: true}
     interval: 15s
@@ -113,6 +122,7 @@ groups:
       - 'https://example.org'
   - name: by_parameter-postgresql
     # not imported: query_response: [{send: 'AAAACATSFi8='}, {expect_bytes: S}]
+    # not imported: probes from 127.0.0.1:9115: the monitor probes from its own place
     probe: tcp
     interval: 15s
     timeout: 9s500ms
@@ -122,6 +132,7 @@ groups:
     relabel_configs:
       - {source_labels: [__param_module], regex: postgresql, action: keep}
   - name: by_parameter-tcp_connect
+    # not imported: probes from 127.0.0.1:9115: the monitor probes from its own place
     probe: tcp
     address_family: prefer-ipv6
     source_address: '2001:db8::53'
@@ -134,6 +145,7 @@ groups:
       - {source_labels: [__param_module], regex: tcp_connect, action: keep}
   - name: ssh
     # not imported: gate.example.org: it has no port
+    # not imported: probes from 127.0.0.1:9115: the monitor probes from its own place
     probe: tcp
     address_family: prefer-ipv6
     source_address: '2001:db8::53'

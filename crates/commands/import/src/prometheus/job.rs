@@ -106,6 +106,16 @@ impl<'a> ScrapeJob<'a> {
         self.rules.iter().any(|rule| rule.target_label == label)
     }
 
+    /// Returns the address that the rules give to every target, also to those of unread lists.
+    pub fn fixed_address(&self) -> Option<&str> {
+        let rule = self
+            .rules
+            .iter()
+            .rfind(|rule| rule.target_label == ADDRESS)?;
+        let is_fixed = rule.source_labels.is_empty() && !rule.replacement.contains('$');
+        is_fixed.then_some(&rule.replacement)
+    }
+
     /// Returns its keys for service discovery.
     fn discovery(&self) -> impl Iterator<Item = &'a Entry> + use<'a> {
         let entries = self.entries.iter();

@@ -7,7 +7,8 @@ use heartprobe_values::{duration, duration::show};
 use super::job::{JobTarget, ScrapeJob};
 use crate::{
     blackbox::{self, ProbeModule, USUAL_MODULE},
-    lists::{self, HOSTNAME, ListFilter, MODULE, PROBED},
+    exporters,
+    lists::{self, ADDRESS, HOSTNAME, ListFilter, MODULE, PROBED},
     output::{ImportedGroup, LONGEST_INTERVAL, TIMEOUT, with_virtual_host},
 };
 
@@ -111,6 +112,9 @@ fn add_targets<'a>(
         }
         draft.used.insert(&module.name, module);
         target.add_to(&mut draft.group, address);
+        if let Some(exporter) = target.label(ADDRESS) {
+            exporters::add(&mut draft.group, exporter, address);
+        }
         for (label, key) in [(INTERVAL, "interval"), ("__scrape_timeout__", "timeout")] {
             if let Some(value) = target
                 .label(label)
@@ -149,6 +153,7 @@ fn add_lists<'a>(job: &'a ScrapeJob<'_>, set: &[&'a ProbeModule], draft: &mut Dr
         };
         let rules = lists::rules(job.written_rules, &job.added, Some(&filter));
         draft.group.lists.push(("relabel_configs", rules));
+        (draft.group.exporters).extend(job.fixed_address().map(str::to_owned));
         draft
             .used
             .extend(used.iter().map(|module| (&*module.name, **module)));
