@@ -41,9 +41,12 @@ fn due(truth: &Truth<'_>, now: Seconds) -> Set {
             facts.maybe_hidden() | facts.maybe_unwatched | facts.disputed | facts.relisted;
         facts.listed_everywhere & !obscured & !facts.misnamed
     });
+    // With shards, only the observers know when a service in an announced restart is overdue.
+    let settings = truth.scenario.settings;
+    let announced = settings.observers.map_or(0, |_| settings.announced_time());
     let stopped_for = |time| {
         let stopped = |service: usize| {
-            truth.always(before(now, time), |facts| {
+            truth.always(before(now, time + announced), |facts| {
                 facts.stopped[service] & !facts.maybe_down
             })
         };
