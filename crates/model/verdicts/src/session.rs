@@ -209,6 +209,11 @@ impl PlannedRestart {
         until.0 != 0 && seq == newest
     }
 
+    /// Returns whether another process has announced a restart that may last beyond `now`.
+    pub fn is_announced_by_other(self, now: Moment) -> bool {
+        self.others > now
+    }
+
     /// Forgets a restart that another process announced, once its deadline has passed or the service `is_back` after a silence.
     pub fn forget(&mut self, is_back: bool, now: Moment) {
         if is_back || self.others <= now {

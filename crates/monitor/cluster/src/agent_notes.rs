@@ -9,7 +9,7 @@ use futures_util::future::BoxFuture;
 use heartprobe_fleet::ServiceId;
 use heartprobe_live::{
     agent_restarts::{AgentRestart, AgentRestarts},
-    check_failures::NoteFeed,
+    check_failures::{KnownFailure, NoteFeed},
     maintenance::Maintenance,
     snapshot::Live,
 };
@@ -34,6 +34,9 @@ pub struct AgentNoteTopic(pub Arc<Live>);
 struct Carried {
     /// By the key of the service. `None` withdraws a failure.
     check_failures: Vec<(u64, Option<CheckFailure>)>,
+    /// Those of these keys whose failure [`KnownFailure::is_restarting`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    restarting: Vec<u64>,
     agent_restarts: Vec<CarriedRestart>,
 }
 
@@ -79,8 +82,19 @@ impl Announcer for NoteFeed<'_> {
     fn news(&mut self, maintenance: &Maintenance) -> Vec<Vec<u8>> {
         let next = || {
             let restarts = self.take_restarts(RESTARTS_PER_MESSAGE).into_iter();
+            let (mut check_failures, mut restarting) = (Vec::new(), Vec::new());
+            for (key, failure) in self.take_failures(FAILURES_PER_MESSAGE) {
+                restarting.extend(
+                    failure
+                        .iter()
+                        .filter(|known| known.is_restarting)
+                        .map(|_| key),
+                );
+                check_failures.push((key, failure.map(|known| (*known.reason).clone())));
+            }
             let carried = Carried {
-                check_failures: self.take_failures(FAILURES_PER_MESSAGE),
+                check_failures,
+                restarting,
                 agent_restarts: restarts.map(Into::into).collect(),
             };
             let is_empty = carried.check_failures.is_empty() && carried.agent_restarts.is_empty();
@@ -113,7 +127,11 @@ impl Topic for AgentNoteTopic {
             return Ok(false);
         };
         for (key, failure) in carried.check_failures {
-            (self.0.check_failures).set_of_peer(message.from, key, failure.map(Arc::new));
+            let failure = failure.map(|reason| KnownFailure {
+                reason: reason.into(),
+                is_restarting: carried.restarting.contains(&key),
+            });
+            (self.0.check_failures).set_of_peer(message.from, key, failure);
         }
         let restarts = self.0.extensions.board::<AgentRestarts>();
         for restart in carried.agent_restarts {
@@ -154,7 +172,7 @@ mod tests {
         let key = fleet.service_key(service).unwrap();
         let failure = CheckFailure::new(CheckFailureKind::ExitCode, 2, &[b'p'; 99], &[b'o'; 999]);
         let set = |key, failure: Option<&CheckFailure>| {
-            (observer.0.check_failures).set(key, failure.cloned().map(Arc::new));
+            (observer.0.check_failures).set(key, failure.cloned().map(Into::into));
         };
         let known = || (peer.0.check_failures).behind(&Cause::SessionEnded, &fleet, service);
 
@@ -170,6 +188,15 @@ mod tests {
         set(key, Some(&failure));
         pass(stream, &peer);
         assert!(known().is_some());
+        let in_restart = || peer.0.check_failures.of_restart(&fleet, service);
+        assert_eq!(in_restart(), None);
+        let restarting = KnownFailure {
+            is_restarting: true,
+            ..failure.clone().into()
+        };
+        observer.0.check_failures.set(key, Some(restarting));
+        pass(stream, &peer);
+        assert_eq!(in_restart().unwrap().failure, failure);
         peer.set_heard(1, Moment(0));
         assert_eq!(known(), None);
     }
@@ -178,7 +205,10 @@ mod tests {
     fn backlog_of_failures_does_not_wait_for_the_next_second() {
         let [observer, peer] = [(); 2].map(|()| AgentNoteTopic(sample().live));
         for key in 0..1_500 {
-            observer.0.check_failures.set(key, Some(Arc::default()));
+            observer
+                .0
+                .check_failures
+                .set(key, Some(KnownFailure::default()));
         }
         let stream = &mut *observer.announcer(0);
         for has_backlog in [true, false] {

@@ -21,14 +21,33 @@ use crate::agent_restarts::AgentRestart;
 /// How many restarts may wait for one peer. Further ones are dropped, as a packet might have been.
 const MAX_WAITING_RESTARTS: usize = 10_000;
 
-type FailuresByKey = HashMap<u64, Arc<CheckFailure>>;
+type FailuresByKey = HashMap<u64, KnownFailure>;
+
+/// The failed check of one service.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct KnownFailure {
+    /// Why it fails.
+    pub reason: Arc<CheckFailure>,
+    /// Whether the agent has announced a restart because of it, without which the service would
+    /// be dead by now.
+    pub is_restarting: bool,
+}
+
+impl From<CheckFailure> for KnownFailure {
+    fn from(reason: CheckFailure) -> Self {
+        Self {
+            reason: reason.into(),
+            is_restarting: false,
+        }
+    }
+}
 
 /// The failures that hold now.
 #[derive(Debug, Default)]
-pub struct CheckFailures(Mutex<KnownFailures>);
+pub struct CheckFailures(Mutex<AllFailures>);
 
 #[derive(Debug, Default)]
-struct KnownFailures {
+struct AllFailures {
     observed: FailuresByKey,
     /// By the number of the peer.
     of_peers: BTreeMap<usize, FailuresByKey>,
@@ -46,7 +65,7 @@ pub struct NoteFeed<'a> {
 
 impl CheckFailures {
     /// Sets or withdraws the failure of a service that this monitor observes.
-    pub fn set(&self, key: u64, failure: Option<Arc<CheckFailure>>) {
+    pub fn set(&self, key: u64, failure: Option<KnownFailure>) {
         let mut known = self.lock();
         put(&mut known.observed, key, failure);
         for (keys, _) in known.unread.values_mut() {
@@ -55,7 +74,7 @@ impl CheckFailures {
     }
 
     /// Sets or withdraws the failure that a peer knows.
-    pub fn set_of_peer(&self, peer: usize, key: u64, failure: Option<Arc<CheckFailure>>) {
+    pub fn set_of_peer(&self, peer: usize, key: u64, failure: Option<KnownFailure>) {
         put(self.lock().of_peers.entry(peer).or_default(), key, failure);
     }
 
@@ -149,10 +168,20 @@ impl CheckFailures {
         let key = fleet.service_key(service)?;
         let known = self.lock();
         let mut all = [&known.observed].into_iter().chain(known.of_peers.values());
-        all.find_map(|failures| failures.get(&key).cloned())
+        all.find_map(|failures| Some(failures.get(&key)?.reason.clone()))
     }
 
-    fn lock(&self) -> MutexGuard<'_, KnownFailures> {
+    /// Returns the failed check of a service if it [`KnownFailure::is_restarting`].
+    pub fn of_restart(&self, fleet: &Fleet, service: &Service) -> Option<FailedCheck> {
+        let key = fleet.service_key(service)?;
+        let known = self.lock();
+        let all = [&known.observed].into_iter().chain(known.of_peers.values());
+        let mut failures = all.filter_map(|failures| failures.get(&key));
+        let failure = failures.find(|failure| failure.is_restarting)?;
+        Some(named(service, &failure.reason))
+    }
+
+    fn lock(&self) -> MutexGuard<'_, AllFailures> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -166,10 +195,10 @@ impl NoteFeed<'_> {
     }
 
     /// Takes up to `limit` changed failures by their keys. `None` withdraws a failure.
-    pub fn take_failures(&self, limit: usize) -> Vec<(u64, Option<CheckFailure>)> {
+    pub fn take_failures(&self, limit: usize) -> Vec<(u64, Option<KnownFailure>)> {
         let known = &mut *self.board.lock();
         let (keys, _) = known.unread.entry(self.number).or_default();
-        let current = |key| (key, known.observed.get(&key).map(|found| (**found).clone()));
+        let current = |key| (key, known.observed.get(&key).cloned());
         let keys = std::iter::from_fn(|| keys.pop_first());
         keys.take(limit).map(current).collect()
     }
@@ -188,7 +217,7 @@ impl Drop for NoteFeed<'_> {
     }
 }
 
-fn put(failures: &mut FailuresByKey, key: u64, failure: Option<Arc<CheckFailure>>) {
+fn put(failures: &mut FailuresByKey, key: u64, failure: Option<KnownFailure>) {
     match failure {
         Some(failure) => drop(failures.insert(key, failure)),
         None => drop(failures.remove(&key)),

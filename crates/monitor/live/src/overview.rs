@@ -8,7 +8,9 @@ use std::{
 
 use heartprobe_fleet::{Fleet, ParentState, Service, Target};
 use heartprobe_time::Moment;
-use heartprobe_verdicts::{cause::Cause, flapping::RecentOutages, verdict::State};
+use heartprobe_verdicts::{
+    cause::Cause, check_failure::FailedCheck, flapping::RecentOutages, verdict::State,
+};
 use probe_common::index::{RowIndex, ServiceIndex, TargetIndex};
 
 use super::{
@@ -119,6 +121,17 @@ impl Overview<'_> {
     /// Returns the verdict on a service.
     pub fn service_verdict(&self, service: ServiceIndex) -> Verdict {
         self.service_verdicts().get(service)
+    }
+
+    /// Returns the failed check of a service that is `critical` and not `dead` only because its
+    /// agent has announced a restart for that failure.
+    pub fn failed_restart(&self, service: ServiceIndex) -> Option<FailedCheck> {
+        let is_critical = self.service_verdict(service).state() == State::Critical;
+        let service = self.fleet.service(service).filter(|_| is_critical)?;
+        self.own
+            .live
+            .check_failures
+            .of_restart(&self.fleet, service)
     }
 
     /// Returns the services that are not up, in ascending order, without reading the others.

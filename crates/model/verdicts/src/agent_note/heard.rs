@@ -159,6 +159,11 @@ impl HeardNotes {
         self.failure.as_ref().filter(|_| holds)
     }
 
+    /// Returns the epoch of the sender whose check has failed.
+    pub const fn epoch(&self) -> u32 {
+        self.revision.0
+    }
+
     /// Returns whether the agent has stopped sending notes. They then serve only to refuse replays.
     pub fn have_expired(&self, now: Moment) -> bool {
         let mut stamps = self.failure_stamp.iter().chain(&self.restart_stamp);

@@ -2,11 +2,12 @@
 //!
 //! A changed reason does not create an event. The history stores it with the next verdict.
 
-use std::{collections::HashMap, sync::Arc};
+use std::collections::HashMap;
 
 use heartprobe_fleet::Fleet;
 use heartprobe_live::{
     agent_restarts::{AgentRestart, AgentRestarts},
+    check_failures::KnownFailure,
     events::Subject,
     snapshot::Live,
 };
@@ -15,7 +16,7 @@ use heartprobe_time::Moment;
 use heartprobe_verdicts::{
     agent_note::{HeardNotes, LastHeartbeat, RestartNote},
     cause::Cause,
-    check_failure::CheckFailure,
+    session::SessionPolicy,
     verdict::State,
 };
 use probe_common::{index::ServiceIndex, wire::Message};
@@ -33,7 +34,8 @@ struct NotedService {
     /// Its cluster-wide key.
     key: u64,
     heard: HeardNotes,
-    published: Option<Arc<CheckFailure>>,
+    policy: SessionPolicy,
+    published: Option<KnownFailure>,
 }
 
 impl NotedService {
@@ -41,11 +43,33 @@ impl NotedService {
     fn review(&mut self, live: &Live, service: ServiceIndex, now: Moment) -> bool {
         let beat = last_heartbeat(live, service);
         let failure = self.heard.failure(beat, now);
-        if failure != self.published.as_ref() {
-            self.published = failure.cloned();
-            live.check_failures.set(self.key, failure.cloned());
+        let failure = failure.map(|reason| KnownFailure {
+            reason: reason.clone(),
+            is_restarting: self.is_restarting(live, service, now),
+        });
+        if failure != self.published {
+            self.published.clone_from(&failure);
+            live.check_failures.set(self.key, failure);
         }
         !self.heard.are_outdated(beat)
+    }
+
+    /// See [`KnownFailure::is_restarting`]. A check also fails during a planned restart, but that
+    /// was announced by an earlier agent or by another process.
+    fn is_restarting(&self, live: &Live, service: ServiceIndex, now: Moment) -> bool {
+        let sessions = &live.observed.sessions;
+        if sessions.state(service) != State::Critical
+            || sessions.epoch(service) != self.heard.epoch()
+        {
+            return false;
+        }
+        let beat = sessions
+            .row(live.observed.table.rows(), service)
+            .newest_beat();
+        let restart = sessions.details(service).restart;
+        restart.is_announced_by(beat.seq)
+            && !restart.is_announced_by_other(now)
+            && now.since(Moment(beat.at)) >= self.policy.limits(beat.session).timeout
     }
 }
 
@@ -85,12 +109,13 @@ impl Publisher {
         let known = self.fleet.service(service);
         let has_room = self.notes.0.len() < MAX_SERVICES || self.notes.0.contains_key(&service);
         let key = known.and_then(|known| self.fleet.service_key(known));
-        let Some(key) = key.filter(|_| has_room) else {
+        let Some((key, known)) = key.zip(known).filter(|_| has_room) else {
             return;
         };
         let noted = self.notes.0.entry(service).or_insert_with(|| NotedService {
             key,
             heard: HeardNotes::default(),
+            policy: known.policy,
             published: None,
         });
         let beat = last_heartbeat(&self.live, service);

@@ -53,7 +53,17 @@ fn evidence(
         matches!(overview.verdict(host).bare_cause(), Cause::MassFailure(_))
             || overview.is_behind_dead_parent(host)
     };
+    let has_failed_check = || {
+        let mut services = verdicts.services_of(host).map(|(service, _)| service);
+        match reading.index {
+            SubjectIndex::Target(_) => services.any(|one| overview.failed_restart(one).is_some()),
+            SubjectIndex::Service(service) => overview.failed_restart(service).is_some(),
+        }
+    };
     Evidence::Verdict(match reading.verdict.state() {
+        _ if reading.is_restarting && verdicts.is_alive(host) && has_failed_check() => {
+            Health::Zombie
+        }
         _ if reading.is_restarting => Health::Restarting,
         State::Zombie => Health::Zombie,
         State::Dead if !is_host && verdicts.is_alive(host) => Health::Zombie,
