@@ -94,7 +94,9 @@ pub fn cause_with_service(
                 (false, State::Dead) => 2,
                 _ => 0,
             };
-            (fits, Reverse(service.since()))
+            // If none fits, the service in question has just recovered.
+            let recovered = (fits == 0).then(|| service.since());
+            (fits, recovered, Reverse(service.since()))
         };
         let services = services.inspect(|service| {
             all_dead.extend((service.0.state() == State::Dead).then(|| service.clone()));
