@@ -206,6 +206,8 @@ pub struct ServiceFault {
     pub name: Arc<str>,
     /// Why it does not work.
     pub state: ServiceState,
+    /// When that began, ms since the Unix epoch; `None`: just now.
+    pub since: Option<u64>,
 }
 
 impl ServiceFault {
@@ -220,6 +222,8 @@ pub enum ServiceState {
     Dead,
     /// It has announced a restart of this length.
     Restarting(Duration),
+    /// The same because its check fails, and its session would have ended by now.
+    FailedRestarting(Duration),
     /// It is in maintenance until it is up.
     KnownDead,
 }

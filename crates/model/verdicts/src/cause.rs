@@ -122,6 +122,24 @@ impl Cause {
         }
     }
 
+    /// Returns the cause of a zombie as if only the `wanted` services were dead, if any of them is.
+    #[must_use]
+    pub fn with_only(self, wanted: &dyn Fn(&str) -> bool) -> Self {
+        match &self {
+            Self::WrongKey(cause) => Self::WrongKey(Self::clone(cause).with_only(wanted).into()),
+            Self::ServicesDead(all) => {
+                let dead: Vec<_> = all.iter().filter(|dead| wanted(&dead.name)).collect();
+                match dead[..] {
+                    [] => self,
+                    [only] if only.has_failed => Self::FailureReported(only.name.clone()),
+                    [only] => Self::ServiceSilent(only.name.clone()),
+                    _ => Self::ServicesDead(dead.into_iter().cloned().collect()),
+                }
+            }
+            _ => self,
+        }
+    }
+
     /// Returns where the path to the host ends, if that was found out.
     pub fn path_end(&self) -> Option<&PathEnd> {
         match self {

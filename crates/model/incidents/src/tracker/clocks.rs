@@ -15,9 +15,9 @@ use self::{host::HostState, host_map::HostMap};
 use super::{
     inventory::{FirstVerdicts, Inventory, Listing, Returns},
     thresholds::MEMORY,
-    values::{Claim, Clock, History, OpenIncident, Past, ServiceClocks, Step, class_of, sort},
+    values::{Clock, History, OpenIncident, Past, ServiceClocks, Step, Topic, class_of, sort},
 };
-use crate::{Headline, HostCondition, IncidentKind, Symptom};
+use crate::{HostCondition, IncidentKind, Symptom};
 
 /// What has happened to hosts since the last step.
 pub struct Readings {
@@ -113,6 +113,10 @@ impl Clocks {
             .map_or(&HostCondition::Well, |state| &state.condition)
     }
 
+    pub fn topic(&self, host: TargetIndex) -> Option<Topic> {
+        self.get(host)?.topic()
+    }
+
     pub fn history(&self, host: TargetIndex) -> History {
         self.get(host)
             .map(|state| state.history)
@@ -154,10 +158,9 @@ impl Clocks {
         let state = self.all.get_or_insert_with(host, || {
             HostState::new(HostCondition::Well, History::default()).into()
         });
+        let was_announced = state.lacks_only_services() && state.has_only_paged_services();
         let mut is_changed =
-            state
-                .services
-                .update(faults.as_deref(), clock, step.settings.resolve_after);
+            (state.services).update(faults.as_deref(), &state.history, step, clock);
         if let Some(symptom) = state.hidden_symptom(&condition, step.time) {
             condition = HostCondition::Symptom(symptom);
         }
@@ -175,6 +178,10 @@ impl Clocks {
             return false;
         }
 
+        if was_announced {
+            // Whatever follows is dated by itself.
+            (state.symptom, state.failed) = (None, None);
+        }
         state.condition = condition;
         state.update(step, host, class, clock);
         if state.is_over(clock, step.settings.resolve_after) {
@@ -211,23 +218,33 @@ impl Clocks {
             }
         }
         for open in open.iter().take_while(|_| !with_services.is_empty()) {
-            for (host, claim) in open.among(&with_services) {
-                if let Some(state) = self.all.get_mut(host).filter(|_| claim == Claim::Explains) {
+            for (host, _) in open.among(&with_services) {
+                if let Some(state) = self.all.get_mut(host) {
                     state.services.note_page(open, host);
                 }
             }
         }
     }
 
-    /// A monitor without history learns from the ticket of another that hosts have never answered.
-    pub fn note_joined(&mut self, headline: &Headline, hosts: &[TargetIndex]) {
-        if headline.kind == IncidentKind::Down && headline.pattern.ticket().is_some() {
-            for &host in hosts {
-                if let Some(state) = self.all.get_mut(host) {
-                    state.history.past = Past::NeverAnswered;
-                }
+    /// Notes that an incident now counts these hosts. Returns those that it leaves with a dead
+    /// service without a page.
+    pub fn note_joined(&mut self, open: &OpenIncident, hosts: &[TargetIndex]) -> Vec<TargetIndex> {
+        let (headline, mut owed) = (open.headline(), Vec::new());
+        let is_ticket = headline.kind == IncidentKind::Down && headline.pattern.ticket().is_some();
+        for &host in hosts {
+            let Some(state) = self.all.get_mut(host) else {
+                continue;
+            };
+            // A monitor without history learns from another that hosts have never answered.
+            if is_ticket {
+                state.history.past = Past::NeverAnswered;
+            }
+            if !state.services.is_empty() {
+                state.services.note_page(open, host);
+                owed.extend(self.unannounced_services(host).next().map(|_| host));
             }
         }
+        owed
     }
 
     /// Gives returning hosts the clocks with which they left.

@@ -40,7 +40,7 @@ use self::{
     zones::Zones,
 };
 use super::{
-    clocks::known::KnownHosts,
+    clocks::{host::HostState, known::KnownHosts},
     inventory::change::FleetChange,
     values::{Claim, Clock, Decision, Role, Step, Times, Topic, group_of},
 };
@@ -166,8 +166,7 @@ impl Due {
             claim.0 != Claim::Explains || known.clocks.unannounced_services(host).next().is_none()
         });
         let is_elastic = known.is_elastic(host);
-        let condition = state.map_or(&HostCondition::Well, |state| &state.condition);
-        let topic = Topic::of_condition(condition);
+        let topic = state.and_then(HostState::topic);
         let is_heeded = topic
             .as_ref()
             .is_some_and(|topic| !is_elastic || elastic::heeds(fleet, host, topic.kind));
@@ -190,24 +189,28 @@ impl Due {
                 (candidate.need, candidate.shared) = (Need::Elastic, None);
             }
         }
-        let history = known.history(host);
 
-        let (before, group) = (self.census.standing(host), group_of(fleet, host));
+        let before = self.census.standing(host);
         self.count(
             known,
             host,
             Occasion::Changed(claim.map(|claim| claim.1)),
             clock,
         );
-        let standing = self.census.standing(host);
-        match (standing, history.downtime.since()) {
-            (Standing::Gathering | Standing::Announced, Some(death)) if !history.is_new() => {
-                let audience = known.audience(host);
-                self.deadlines.note_death((group, &audience), death, clock);
+        let standing = match self.census.entry(host) {
+            // The page of a service says nothing about what else has happened to its host.
+            entry if entry.is_by_service && entry.standing == Standing::Announced => {
+                self.note_death(known, host, clock);
+                Standing::Up
             }
+            entry => entry.standing,
+        };
+        match standing {
+            Standing::Gathering | Standing::Announced => self.note_death(known, host, clock),
             // On its way up, a host may pass through a time without a verdict.
-            (Standing::Up | Standing::Pending, _)
-                if before == Standing::Unannounced && history.allowance.is_zero() =>
+            Standing::Up | Standing::Pending
+                if before == Standing::Unannounced
+                    && !state.is_some_and(HostState::had_allowance) =>
             {
                 self.restarts.expect(fleet, host, clock);
             }
@@ -215,6 +218,16 @@ impl Due {
         }
         if standing == Standing::Up {
             self.restarts.note_up(fleet, host, clock);
+        }
+    }
+
+    /// Prolongs the backoff that a failed host belongs to.
+    fn note_death(&mut self, known: KnownHosts<'_>, host: TargetIndex, clock: Clock) {
+        let state = known.clocks.get(host);
+        let state = state.filter(|state| !state.history.is_new());
+        if let Some(death) = state.and_then(|state| state.downtime().since()) {
+            let (group, audience) = (group_of(known.fleet, host), known.audience(host));
+            self.deadlines.note_death((group, &audience), death, clock);
         }
     }
 
@@ -227,7 +240,7 @@ impl Due {
         clock: Clock,
     ) {
         if let Some(standing) = standing::derive(known, &self.waiting, host, occasion, clock) {
-            self.census.set(host, standing);
+            self.census.set(known, host, standing);
             self.groups.changed.extend(self.census.group_of(host));
         }
     }
@@ -262,6 +275,12 @@ impl Due {
             .hold_back(&mut self.waiting, step.settings.resolve_after);
         let gathered = gathering::finish(&mut self.waiting, known, step.role, times);
         self.advance(known, &gathered, Phase::Gathered, times.now);
+        if self.census.services().is_none()
+            && !known.fleet.services.is_empty()
+            && self.waiting.has_outage()
+        {
+            self.census.count_services(known);
+        }
         self.groups.count(known, &self.census, step, times.clock);
     }
 

@@ -6,7 +6,7 @@
 //!    from [`scopes`], and [`whole_groups`] does so for due groups. [`causes`] can make a page come
 //!    earlier than its deadline, but never later.
 //! 3. [`placement`] divides a decision by owners, applies `max_open`, and has [`draft`] write the
-//!    headline.
+//!    headline, and [`total`] complete it.
 
 pub mod adoption;
 mod by_site;
@@ -23,6 +23,7 @@ pub mod peers;
 pub mod placement;
 pub mod scopes;
 pub mod tickets;
+mod total;
 mod unwatched;
 pub mod whole_groups;
 

@@ -119,7 +119,7 @@ impl Stages {
 
         // 5. Life cycle.
         dating::update(step, &mut self.ledger);
-        checks::update(step, &mut self.ledger);
+        checks::update(step, &mut self.ledger, &self.clocks);
         self.findings.step(step, &mut self.ledger);
         self.paths.step(step, &mut self.ledger, &self.clocks);
         self.ledger.publish(step)
@@ -284,7 +284,7 @@ impl Stages {
             if let Some(missing) =
                 peers::missing_members(&self.facts(step), open.headline(), Some(open), &by_address)
             {
-                self.join(at, &missing.listed);
+                self.join(step, at, &missing.listed);
                 self.add_unlisted(at, &missing);
             }
         }
@@ -319,7 +319,7 @@ impl Stages {
         for &at in &latecomers.incidents {
             let hosts = latecomers.of(&self.facts(step), at);
             if !hosts.is_empty() {
-                self.join(at, &hosts);
+                self.join(step, at, &hosts);
             }
         }
     }
@@ -385,7 +385,7 @@ impl Stages {
 
     fn carry_out(&mut self, step: &Step<'_>, placement: Placement, decision: &Decision) {
         if let Placement::Join(at) = placement {
-            return self.join(at, &decision.hosts);
+            return self.join(step, at, &decision.hosts);
         }
         let at = self.ledger.place(placement);
         self.start(step, at, decision, self.ledger.clock);
@@ -395,7 +395,7 @@ impl Stages {
     fn start(&mut self, step: &Step<'_>, at: usize, decision: &Decision, opened: Clock) {
         let (headline, clock) = (self.ledger.open[at].headline(), self.ledger.clock);
         let background = evidence::background(&self.facts(step), headline, decision);
-        self.join(at, &decision.hosts);
+        self.join(step, at, &decision.hosts);
         let groups = decision
             .groups
             .iter()
@@ -414,11 +414,15 @@ impl Stages {
     }
 
     /// Moves hosts into an incident, and tells the earlier stages.
-    fn join(&mut self, at: usize, hosts: &[TargetIndex]) {
+    fn join(&mut self, step: &Step<'_>, at: usize, hosts: &[TargetIndex]) {
         let known = KnownHosts::new(&self.inventory, &self.clocks);
         members::join(&mut self.ledger, at, known, &self.due.waiting, hosts);
-        let (headline, clock) = (self.ledger.open[at].headline(), self.ledger.clock);
-        self.due.note_joined(known, headline, hosts, clock);
-        self.clocks.note_joined(headline, hosts);
+        let (open, clock) = (&self.ledger.open[at], self.ledger.clock);
+        let owed = self.clocks.note_joined(open, hosts);
+        let known = KnownHosts::new(&self.inventory, &self.clocks);
+        self.due.note_joined(known, open.headline(), hosts, clock);
+        if !owed.is_empty() {
+            self.update_due(step, &owed);
+        }
     }
 }

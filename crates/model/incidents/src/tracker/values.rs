@@ -19,7 +19,7 @@ pub use self::{
     downtime::Downtime,
     history::{History, Past},
     open::{Claim, Member, MemberId, OpenIncident, REFERENCES, SEVERAL_GROUPS, Status, recent},
-    services::ServiceClocks,
+    services::{ServiceClock, ServiceClocks},
     sites::{Site, Sites},
     step::{Changes, Clock, Role, START, Step, Times},
     topic::Topic,

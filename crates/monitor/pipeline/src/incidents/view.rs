@@ -99,20 +99,27 @@ impl<'a> LiveView<'a> {
         let others = [others, &excused].concat();
         self.changed = finder.find(&self.overview, [&self.flapping, &self.disputed], &others);
         finder.find_again(&excused);
+        // No change of a verdict reports that a ping has confirmed it.
+        let mut outdated = (self.changed.clone()).unwrap_or_else(|| self.overview.not_up());
+        outdated.retain(|&host| self.has_outdated_verdict(host));
+        finder.find_again(&outdated);
     }
 
     fn symptom(&self, kind: IncidentKind, verdict: Option<Verdict>) -> Symptom {
-        let since = verdict.and_then(|verdict| {
-            self.overview
-                .time(verdict.since())
-                .duration_since(UNIX_EPOCH)
-                .ok()
-        });
         Symptom {
             kind,
             service: None,
-            since: since.map_or(self.time, |since| since.as_millis() as u64),
+            since: verdict.map_or(self.time, |verdict| self.since(verdict)),
         }
+    }
+
+    /// Returns the time of a verdict, ms since the Unix epoch.
+    fn since(&self, verdict: Verdict) -> u64 {
+        let since = self
+            .overview
+            .time(verdict.since())
+            .duration_since(UNIX_EPOCH);
+        since.map_or(self.time, |since| since.as_millis() as u64)
     }
 
     fn age(&self, verdict: Verdict) -> Duration {
@@ -351,6 +358,7 @@ impl FleetView for LiveView<'_> {
                 _ if self.has_namesake_ticket(host) => HostCondition::Well,
                 _ => self.unwatched(Symptom::UNREACHABLE, verdict),
             },
+            State::Zombie if self.has_outdated_verdict(host) => HostCondition::Unknown,
             State::Zombie if self.probe_fails(host) => of(IncidentKind::Zombie, Some(verdict)),
             State::Zombie => self
                 .of_services(host)
@@ -426,7 +434,7 @@ impl FleetView for LiveView<'_> {
     fn silent_for(&self, host: TargetIndex) -> Duration {
         // The overview can be newer than the step, from whose time the tracker counts back.
         let verdict = self.overview.verdict(host);
-        let since = self.symptom(IncidentKind::Down, Some(verdict)).since;
+        let since = self.since(verdict);
         Duration::from_millis(self.time.saturating_sub(since)).min(self.age(verdict))
     }
 
@@ -477,7 +485,14 @@ impl FleetView for LiveView<'_> {
 
     fn failed_checks(&self, host: TargetIndex) -> Option<Vec<FailedCheck>> {
         let cause = self.overview.target(host)?.cause;
-        cause.dead_service().map(|_| cause.checks().to_vec())
+        let services = self.overview.fleet.services_of(host);
+        let answers = self.overview.verdict(host).state() != State::Dead;
+        let restarts = services.filter_map(|(service, _)| self.overview.failed_restart(service));
+        let checks: Vec<_> = restarts
+            .filter(|_| answers)
+            .chain(cause.checks().to_vec())
+            .collect();
+        (cause.dead_service().is_some() || !checks.is_empty()).then_some(checks)
     }
 }
 

@@ -9,7 +9,7 @@ use crate::{
     HostCondition, IncidentKind, Symptom,
     tracker::{
         thresholds::{MAX_GATHER, MAX_UNJUDGED_LISTINGS, MAX_VERDICT_WAIT, MEMORY, UNWATCHED},
-        values::{Clock, Downtime, History, Past, ServiceClocks, Step},
+        values::{Clock, Downtime, History, Past, ServiceClocks, Step, Topic},
     },
 };
 
@@ -44,15 +44,83 @@ impl HostState {
         self.history.downtime.since().is_some()
     }
 
+    /// Returns what its next incident would be about. Services that have paged are left out.
+    pub fn topic(&self) -> Option<Topic> {
+        let topic = Topic::of_condition(&self.condition)?;
+        let news = topic
+            .kind
+            .is_of_services()
+            .then(|| self.services.new_symptom());
+        Some(news.flatten().unwrap_or(topic))
+    }
+
+    /// Returns whether it answers, and only services are dead.
+    pub fn lacks_only_services(&self) -> bool {
+        self.has_symptom_of_services() && self.services.fail_without_probe()
+    }
+
+    fn has_symptom_of_services(&self) -> bool {
+        matches!(&self.condition, HostCondition::Symptom(symptom) if symptom.kind.is_of_services())
+    }
+
+    /// Returns whether its last verdict put it out of service only for services that have paged.
+    pub fn has_only_paged_services(&self) -> bool {
+        self.is_out_by_services() && self.services.all_have_pages()
+    }
+
+    fn is_out_by_services(&self) -> bool {
+        self.history.silence.since().is_none() && self.services.fail_without_probe()
+    }
+
+    /// Returns whether by its last verdict the host as a whole is out, or one of these `services`.
+    pub fn is_out_for(&self, services: &[&str]) -> bool {
+        self.is_out()
+            && (!self.is_out_by_services()
+                || services.iter().any(|name| self.services.is_dead(name)))
+    }
+
+    /// Returns whether its last outage was an announced one, or otherwise had an allowance.
+    pub fn had_allowance(&self) -> bool {
+        !self.history.allowance.is_zero() || self.services.have_restarted()
+    }
+
+    /// Returns the downtime of whatever is owed a page: the host, or some of its services.
+    pub fn downtime(&self) -> Downtime {
+        if self.has_symptom_of_services() {
+            self.services.of_zombie(&self.history)
+        } else {
+            self.services.of_silent_host(&self.history)
+        }
+    }
+
     /// Returns the time that counts towards its next page.
     pub fn clock(&self) -> Downtime {
-        match &self.symptom {
-            Some(symptom) if symptom.kind.is_of_services() => {
-                self.services.own_clock().unwrap_or(self.history.downtime)
-            }
-            _ if self.history.allowance.is_zero() => self.history.downtime,
-            _ => self.history.silence,
+        if self.history.allowance.is_zero() {
+            self.downtime()
+        } else {
+            self.history.silence
         }
+    }
+
+    /// Returns when the agent's time to restart its failed services ends. Until then they count
+    /// for rules 3 and 5, but have no deadline.
+    pub fn restart_end(&self) -> Option<Clock> {
+        self.has_symptom_of_services()
+            .then(|| self.services.restart_end())?
+    }
+
+    /// Returns when it is due if it may be down for this long.
+    pub fn due_after(&self, time: Duration) -> Option<Clock> {
+        let due = self.clock().reaches(time)?;
+        Some(self.restart_end().map_or(due, |end| end.max(due)))
+    }
+
+    /// Returns when a host in a crash loop stops waiting for others. Each of its outages may be
+    /// shorter than that wait.
+    pub fn overdue(&self, class: &Class) -> Option<Clock> {
+        let downtime = self.downtime();
+        let overdue = downtime.reaches(class.incident_after + MAX_GATHER);
+        overdue.filter(|_| downtime.is_repeated())
     }
 
     /// Returns when its allowances end.
@@ -163,10 +231,13 @@ impl HostState {
     /// Returns the symptom that only the clocks show: a service that keeps restarting, or a host
     /// that is never listed for long enough to get a verdict.
     pub(super) fn hidden_symptom(&self, condition: &HostCondition, time: u64) -> Option<Symptom> {
-        let (kind, service) = match condition {
-            HostCondition::Unknown | HostCondition::Silent => (self.history.unjudged_listings
-                >= MAX_UNJUDGED_LISTINGS)
-                .then(|| (IncidentKind::Unwatched, Some(Symptom::UNREACHABLE.into())))?,
+        let Topic { kind, service } = match condition {
+            HostCondition::Unknown | HostCondition::Silent => {
+                (self.history.unjudged_listings >= MAX_UNJUDGED_LISTINGS).then(|| Topic {
+                    kind: IncidentKind::Unwatched,
+                    service: Some(Symptom::UNREACHABLE.into()),
+                })?
+            }
             HostCondition::Symptom(symptom)
                 if symptom.kind.is_silence() || symptom.kind == IncidentKind::Zombie =>
             {

@@ -3,14 +3,14 @@
 use std::net::IpAddr;
 
 use heartprobe_fleet::Fleet;
-use probe_common::index::TargetIndex;
+use probe_common::{index::TargetIndex, siphash::identity};
 
 use super::Clocks;
 use crate::{
-    Headline, HostCondition, IncidentKind,
+    Headline, IncidentKind,
     tracker::{
         inventory::Inventory,
-        values::{Audience, History},
+        values::{Audience, History, Topic},
     },
 };
 
@@ -49,11 +49,16 @@ impl<'a> KnownHosts<'a> {
 
     /// Returns who is notified of the present symptom of a host.
     pub fn audience(&self, host: TargetIndex) -> Audience {
-        let kind = match self.clocks.condition(host) {
-            HostCondition::Symptom(symptom) => symptom.kind,
-            HostCondition::Suspect(kind) => *kind,
-            _ => IncidentKind::Down,
-        };
+        let topic = self.clocks.topic(host).unwrap_or(Topic::DOWN);
+        self.audience_for(host, topic.kind, topic.service.as_deref())
+    }
+
+    fn audience_for(
+        &self,
+        host: TargetIndex,
+        kind: IncidentKind,
+        service: Option<&str>,
+    ) -> Audience {
         let owner = self
             .inventory
             .settings
@@ -70,7 +75,13 @@ impl<'a> KnownHosts<'a> {
             ),
             owner: owner.map(str::to_owned),
             is_unwatched: kind == IncidentKind::Unwatched,
+            service: self.service_hash(kind, service),
         }
+    }
+
+    fn service_hash(&self, kind: IncidentKind, service: Option<&str>) -> Option<u64> {
+        (kind.is_of_services() && !self.fleet.services.is_empty())
+            .then(|| identity(service.unwrap_or_default()))
     }
 
     pub fn audience_of(&self, headline: &Headline) -> Audience {
@@ -78,15 +89,25 @@ impl<'a> KnownHosts<'a> {
         Audience {
             severity: headline.severity,
             is_unwatched: headline.kind == IncidentKind::Unwatched,
+            service: self.service_hash(headline.kind, headline.service.as_deref()),
             owner: name.and_then(|name| headline.labels.get(name).cloned()),
         }
     }
 
     /// Returns whether an incident reaches the owner of a host, and is urgent enough for it.
     pub fn reaches(&self, headline: &Headline, host: TargetIndex) -> bool {
-        let (notified, own) = (self.audience_of(headline), self.audience(host));
-        own.owner == notified.owner
-            && (own.severity <= notified.severity || headline.pattern.ticket().is_some())
+        let topic = self.clocks.topic(host).unwrap_or(Topic::DOWN);
+        self.reaches_with(headline, host, topic.kind)
+    }
+
+    /// Returns the same for a host with this kind of symptom.
+    pub fn reaches_with(&self, headline: &Headline, host: TargetIndex, kind: IncidentKind) -> bool {
+        let (notified, needed) = (
+            self.audience_of(headline),
+            self.audience_for(host, kind, None),
+        );
+        needed.owner == notified.owner
+            && (needed.severity <= notified.severity || headline.pattern.ticket().is_some())
     }
 
     /// Returns whether a host has all labels of an alert, by which people route and silence it.

@@ -1,4 +1,11 @@
-//! Counts the hosts of each failure domain by their standing, for rule 3.
+//! Counts the hosts of each failure domain by their standing, for rules 3 and 5.
+//!
+//! A death is judged among all hosts, whatever their services do. A dead service is judged among
+//! the hosts that have it, see [`services`]. So a lasting failure of one service decides nothing
+//! about another failure.
+
+pub mod services;
+pub mod tally;
 
 use std::{collections::BTreeSet, hash::BuildHasher as _, ops::Index, sync::Arc};
 
@@ -7,18 +14,20 @@ use hashbrown::HashTable;
 use heartprobe_fleet::{Fleet, Group, Target};
 use probe_common::index::TargetIndex;
 
-use super::standing::Standing;
+use self::{
+    services::{ServiceCensus, ServiceDomain},
+    tally::{Entry, Tally, is_emergency},
+};
+use super::standing::{self, Standing};
 use crate::{
     IncidentScope,
-    tracker::thresholds::{MANY_HOSTS, MIN_GROUP_HOSTS, MIN_SHARED_HOSTS},
+    tracker::{
+        clocks::known::KnownHosts,
+        thresholds::{MIN_GROUP_HOSTS, MIN_SHARED_HOSTS},
+    },
 };
 
 pub type DomainIndex = usize;
-
-/// Rule 3, without the minimum of hosts. `size` leaves out announced and excused hosts.
-pub const fn is_emergency(unannounced: u32, size: u32) -> bool {
-    2 * unannounced >= size || unannounced >= MANY_HOSTS && 10 * unannounced >= size
-}
 
 /// A scope in one allocation. Unpacked, the labels of a rack take seven, and eight times the memory.
 #[derive(Debug, PartialEq, Eq, Hash)]
@@ -39,19 +48,20 @@ pub struct FailureDomain {
     pub wider: Option<DomainIndex>,
     /// The hosts that were removed while they were unannounced.
     pub removed: u32,
-    counts: [u32; Standing::Maintenance as usize + 1],
+    pub tally: Tally,
+    /// Whether it is a zone below the coarsest level, or the hosts of a parent.
+    pub is_part: bool,
+    /// Whether [`Census::changed`] has it.
+    is_changed: bool,
 }
 
 impl FailureDomain {
     pub fn count(&self, standings: &[Standing]) -> u32 {
-        standings
-            .iter()
-            .map(|&standing| self.counts[standing as usize])
-            .sum()
+        self.tally.count(standings)
     }
 
     pub fn listed(&self) -> u32 {
-        self.counts.iter().sum()
+        self.tally.listed()
     }
 
     pub fn scope(&self) -> IncidentScope {
@@ -66,12 +76,28 @@ impl FailureDomain {
         }
     }
 
-    /// Rule 3, if the hosts with these standings count as unannounced too.
+    /// Rule 3 for deaths, if the hosts with these standings count as unannounced too.
     pub fn is_emergency_with(&self, others: &[Standing]) -> bool {
-        let failed = self.count(&[Standing::Unannounced]) + self.removed + self.count(others);
-        let healthy = [Standing::Up, Standing::Gathering].into_iter();
-        let healthy = healthy.filter(|standing| !others.contains(standing));
-        let healthy: u32 = healthy.map(|standing| self.count(&[standing])).sum();
+        self.is_half(self.tally.without_services().split(others))
+    }
+
+    /// The same for a service. Dead hosts count, but are no emergency of the service by themselves.
+    fn is_emergency_of(&self, service: &ServiceDomain, others: &[Standing]) -> bool {
+        let tally = &service.tally;
+        if tally.count_by_service(&[Standing::Unannounced]) + tally.count_by_service(others) == 0 {
+            return false;
+        }
+        let (failed, mut healthy) = tally.split(others);
+        // A group within a rack is no failure domain, or a deploy in rack order would page.
+        if self.is_part && service.group.is_some() {
+            let (_, alive) = self.tally.without_services().split(others);
+            healthy = healthy.max(alive.saturating_sub(tally.zombies()));
+        }
+        self.is_half((failed, healthy))
+    }
+
+    fn is_half(&self, (failed, healthy): (u32, u32)) -> bool {
+        let failed = failed + self.removed;
         failed >= self.min_hosts() && is_emergency(failed, failed + healthy)
     }
 }
@@ -87,8 +113,10 @@ pub struct Census {
     cohort_numbers: HashMap<Arc<[DomainIndex]>, usize>,
     /// By target.
     cohort_of: Vec<u32>,
-    standings: Vec<Standing>,
-    changed: BTreeSet<DomainIndex>,
+    entries: Vec<Entry>,
+    changed: Vec<DomainIndex>,
+    /// Counted at the first outage after a change of the fleet, and then kept up to date.
+    services: Option<ServiceCensus>,
 }
 
 impl Index<DomainIndex> for Census {
@@ -109,7 +137,7 @@ impl Census {
         let mut census = Self {
             cohorts: vec![Arc::default()],
             cohort_of: vec![0; fleet.targets.len()],
-            standings: vec![Standing::Up; fleet.targets.len()],
+            entries: vec![Entry::UP; fleet.targets.len()],
             ..Self::default()
         };
         for group in fleet.groups.iter().filter(|group| !group.gone) {
@@ -129,15 +157,16 @@ impl Census {
         changed: &[TargetIndex],
     ) -> Option<Self> {
         self.set_removed(std::iter::empty());
-        self.changed = (0..self.domains.len()).collect();
+        self.services = None;
+        (0..self.domains.len()).for_each(|domain| self.note_change(domain));
         let len = self.cohort_of.len().max(fleet.targets.len());
         self.cohort_of.resize(len, 0);
-        self.standings.resize(len, Standing::Up);
+        self.entries.resize(len, Entry::UP);
         for &host in changed {
-            self.set(host, Standing::Up);
+            self.set_entry(host, Entry::UP);
             let cohort = std::mem::take(&mut self.cohort_of[host.get()]);
             for &domain in &*self.cohorts[cohort as usize] {
-                self.domains[domain].counts[Standing::Up as usize] -= 1;
+                *self.domains[domain].tally.of(Entry::UP) -= 1;
             }
         }
         self.add_hosts(fleet, topology, &mut changed.iter().copied());
@@ -163,7 +192,7 @@ impl Census {
             }
             self.cohort_of[host.get()] = cohort as u32;
             for &domain in &*self.cohorts[cohort] {
-                self.domains[domain].counts[Standing::Up as usize] += 1;
+                *self.domains[domain].tally.of(Entry::UP) += 1;
             }
         }
     }
@@ -180,6 +209,7 @@ impl Census {
         for level in 1..=zone.len() {
             let domain = self.number(&scope(&zone[..level]));
             self.domains[domain].wider = wider.replace(domain);
+            self.domains[domain].is_part = level > 1;
             domains.insert(domain);
         }
         let group = ("group", &*fleet.group_of(target).name);
@@ -206,16 +236,19 @@ impl Census {
         self.find(scope).unwrap_or_else(|| {
             let is_group = matches!(scope, IncidentScope::Labels(labels)
                 if labels.len() == 1 && labels[0].0 == "group");
+            let is_part = matches!(scope, IncidentScope::Parent(_));
             let (number, scope) = (self.domains.len(), PackedScope::new(scope));
             let rehash = |&known: &DomainIndex| hash(&self.domains[known].scope);
             self.numbers.insert_unique(hash(&scope), number, rehash);
-            self.changed.insert(number);
+            self.changed.push(number);
             self.domains.push(FailureDomain {
                 scope,
                 is_group,
                 wider: None,
                 removed: 0,
-                counts: Default::default(),
+                tally: Tally::default(),
+                is_part,
+                is_changed: true,
             });
             number
         })
@@ -253,21 +286,98 @@ impl Census {
         self.domains_of(host).first().copied()
     }
 
-    pub fn standing(&self, host: TargetIndex) -> Standing {
-        *self.standings.get(host.get()).unwrap_or(&Standing::Up)
+    pub fn entry(&self, host: TargetIndex) -> Entry {
+        *self.entries.get(host.get()).unwrap_or(&Entry::UP)
     }
 
-    pub(super) fn set(&mut self, host: TargetIndex, standing: Standing) {
-        let Some(current) =
-            (self.standings.get_mut(host.get())).filter(|current| **current != standing)
+    pub fn standing(&self, host: TargetIndex) -> Standing {
+        self.entry(host).standing
+    }
+
+    /// Counts a host and its services.
+    pub(super) fn set(&mut self, known: KnownHosts<'_>, host: TargetIndex, standing: Standing) {
+        self.set_entry(host, standing::entry(known, host, standing));
+        self.set_services(known, host);
+    }
+
+    fn set_entry(&mut self, host: TargetIndex, entry: Entry) {
+        let Some(current) = (self.entries.get_mut(host.get())).filter(|current| **current != entry)
         else {
             return;
         };
-        let before = std::mem::replace(current, standing);
+        let before = std::mem::replace(current, entry);
         for &domain in &*self.cohorts[self.cohort_of[host.get()] as usize] {
-            self.domains[domain].counts[before as usize] -= 1;
-            self.domains[domain].counts[standing as usize] += 1;
-            self.changed.insert(domain);
+            let tally = &mut self.domains[domain].tally;
+            *tally.of(before) -= 1;
+            *tally.of(entry) += 1;
+        }
+        self.note_change_around(host);
+    }
+
+    fn set_services(&mut self, known: KnownHosts<'_>, host: TargetIndex) {
+        let whole = self.entry(host);
+        let Some(services) = &mut self.services else {
+            return;
+        };
+        let (state, mut is_changed) = (known.clocks.get(host), false);
+        for (number, service) in known.fleet.services_of(host) {
+            is_changed |= services.set(number, standing::of_service(state, whole, &service.name));
+        }
+        if is_changed {
+            self.note_change_around(host);
+        }
+    }
+
+    /// Begins to count by service.
+    pub(super) fn count_services(&mut self, known: KnownHosts<'_>) {
+        self.services = Some(ServiceCensus::new(known.fleet, self));
+        let unjudged = known.inventory.unjudged.iter().map(|listing| listing.0);
+        for host in known.clocks.hosts().into_iter().chain(unjudged) {
+            self.set_services(known, host);
+        }
+    }
+
+    pub const fn services(&self) -> Option<&ServiceCensus> {
+        self.services.as_ref()
+    }
+
+    /// Returns the tally of a domain for a service, or else for deaths.
+    pub fn tally(&self, domain: DomainIndex, service: Option<&str>) -> Tally {
+        let mut services = self.services.iter().flat_map(|all| all.in_domain(domain));
+        let found = service.and_then(|name| services.find(|found| *found.service == *name));
+        found.map_or_else(
+            || self[domain].tally.without_services(),
+            |found| found.tally,
+        )
+    }
+
+    /// Returns the services for which rule 3 applies to a domain.
+    pub fn service_emergencies(
+        &self,
+        domain: DomainIndex,
+        others: &[Standing],
+    ) -> impl Iterator<Item = &ServiceDomain> {
+        let counted = &self[domain];
+        let services = self.services.iter().filter(|_| counted.tally.zombies() > 0);
+        let services = services.flat_map(move |services| services.in_domain(domain));
+        services.filter(move |service| counted.is_emergency_of(service, others))
+    }
+
+    /// Returns whether rule 3 applies to a domain, for its deaths or for a service.
+    pub fn has_emergency(&self, domain: DomainIndex, others: &[Standing]) -> bool {
+        self[domain].is_emergency_with(others)
+            || self.service_emergencies(domain, others).next().is_some()
+    }
+
+    fn note_change(&mut self, domain: DomainIndex) {
+        if !std::mem::replace(&mut self.domains[domain].is_changed, true) {
+            self.changed.push(domain);
+        }
+    }
+
+    fn note_change_around(&mut self, host: TargetIndex) {
+        for at in 0..self.domains_of(host).len() {
+            self.note_change(self.domains_of(host)[at]);
         }
     }
 
@@ -279,7 +389,7 @@ impl Census {
         for scope in scopes {
             let domain = self.number(scope);
             self.domains[domain].removed += 1;
-            self.changed.insert(domain);
+            self.note_change(domain);
         }
     }
 
@@ -290,66 +400,14 @@ impl Census {
 
     /// Notes that the rules have been applied. An emergency that has not paged is checked again.
     pub fn settle(&mut self) {
-        (self.changed).retain(|&domain| self.domains[domain].is_emergency_with(&[]));
+        for domain in std::mem::take(&mut self.changed) {
+            self.domains[domain].is_changed = false;
+            if self.has_emergency(domain, &[]) {
+                self.note_change(domain);
+            }
+        }
     }
 }
 
-#[test]
-fn patched_census_equals_a_new_one() {
-    let topology = ["site".to_owned(), "rack".to_owned()];
-    let describe = |census: &Census, host| {
-        let domains = census.domains_of(host).iter().map(|&domain| {
-            let FailureDomain { wider, counts, .. } = &census[domain];
-            (
-                census[domain].scope().to_string(),
-                wider.map(|wider| census[wider].scope().to_string()),
-                *counts,
-            )
-        });
-        (
-            census.domains.len(),
-            census.standing(host),
-            domains.collect::<BTreeSet<_>>(),
-        )
-    };
-    let (mut known, mut old, mut patches) =
-        (Census::default(), std::sync::Arc::<Fleet>::default(), 0);
-    for fleet in crate::tests::churn::fleets().take(400) {
-        let (mut new, changed) = (Census::new(&fleet, &topology), fleet.changes_since(&old));
-        if let Some((host, _)) = old.iter().nth(patches % 100) {
-            known.set(host, Standing::Announced);
-        }
-        for (host, _) in fleet.iter() {
-            if changed.as_ref().is_some_and(|all| !all.contains(&host)) {
-                new.set(host, known.standing(host));
-            }
-        }
-        let patched = changed.and_then(|changed| known.patched(&fleet, &topology, &changed));
-        if let Some(patched) = &patched {
-            for host in (0..100).map(TargetIndex) {
-                assert_eq!(describe(patched, host), describe(&new, host));
-            }
-            patches += 1;
-        }
-        (known, old) = (patched.unwrap_or(new), fleet);
-    }
-    assert!(patches > 200, "{patches}");
-}
-
-#[test]
-fn scope_of_each_kind_of_domain_survives_packing() {
-    let parent = heartprobe_fleet::TargetId {
-        group: "switches".into(),
-        target: "tor-1".into(),
-    };
-    let mut census = Census::default();
-    for scope in [
-        IncidentScope::label("rack", "r1"),
-        IncidentScope::Parent(parent),
-        IncidentScope::Fleet,
-    ] {
-        let domain = census.number(&scope);
-        assert_eq!(census.find(&scope), Some(domain));
-        assert_eq!(census[domain].scope(), scope);
-    }
-}
+#[cfg(test)]
+mod tests;

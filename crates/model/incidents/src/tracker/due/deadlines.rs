@@ -39,12 +39,9 @@ pub struct Deadlines {
 impl Deadlines {
     /// Returns when a host is due if it stays down.
     pub fn deadline(&self, known: KnownHosts<'_>, host: TargetIndex) -> Option<(Clock, Rule)> {
-        let (class, downtime) = (
-            class_of(known.fleet, host)?,
-            known.clocks.get(host)?.clock(),
-        );
-        let plain = downtime.reaches(class.incident_after)?;
-        let extended = downtime.reaches(class.incident_after + class.incident_backoff)?;
+        let (class, state) = (class_of(known.fleet, host)?, known.clocks.get(host)?);
+        let plain = state.due_after(class.incident_after)?;
+        let extended = state.due_after(class.incident_after + class.incident_backoff)?;
         Some(match self.backoff_end(known, host) {
             Some(end) if end > plain => (extended.min(end), Rule::Backoff),
             _ => (plain, Rule::Deadline),
@@ -58,8 +55,15 @@ impl Deadlines {
     /// Returns when the backoff of a host ends, unless another host of its group dies.
     fn backoff_end(&self, known: KnownHosts<'_>, host: TargetIndex) -> Option<Clock> {
         let (class, audience) = (class_of(known.fleet, host)?, known.audience(host));
-        let mut backoffs = self.backoffs.get(group_of(known.fleet, host))?.iter();
-        let end = backoffs.find(|backoff| backoff.audience == audience)?.end();
+        // Services start late on hosts that reboot, so the backoff of deaths also holds them back.
+        let of_deaths = Audience {
+            service: None,
+            ..audience.clone()
+        };
+        let backoffs = self.backoffs.get(group_of(known.fleet, host))?.iter();
+        let backoffs =
+            backoffs.filter(|backoff| [&audience, &of_deaths].contains(&&backoff.audience));
+        let end = backoffs.filter_map(Backoff::end).max();
         end.filter(|_| !class.incident_backoff.is_zero())
     }
 
@@ -112,8 +116,7 @@ pub fn shared_deadline(known: KnownHosts<'_>, host: TargetIndex) -> Option<Clock
     known
         .clocks
         .get(host)?
-        .clock()
-        .reaches(class.shared_incident_after.min(class.incident_after))
+        .due_after(class.shared_incident_after.min(class.incident_after))
 }
 
 /// Holds back the pages for a shared cause until `shared_incident_after`. Returns the other
@@ -133,7 +136,10 @@ pub fn await_shared(
                     .shared_incident_after
                     .min(class.incident_after)
                     .is_zero()
-            })
+            }) || known
+                .clocks
+                .get(host)
+                .is_some_and(|state| state.restart_end().is_some())
         };
         decision.rule == Rule::SharedCause && decision.hosts.iter().all(wait)
     };

@@ -4,7 +4,11 @@ use std::cmp::Reverse;
 
 use probe_common::index::TargetIndex;
 
-use super::{census::DomainIndex, facts::Facts, standing::Standing};
+use super::{
+    census::{DomainIndex, tally::Tally},
+    facts::Facts,
+    standing::Standing,
+};
 use crate::{IncidentScope, Rule, tracker::values::Audience};
 
 pub const NEVER_ANSWERED: &[Standing] = &[Standing::Unanswered, Standing::Stale];
@@ -16,30 +20,41 @@ pub struct DueDomain {
     pub hosts: Vec<TargetIndex>,
 }
 
-/// Returns the domain with the most unannounced hosts.
+/// Returns the domain with the most unannounced hosts, which are dead or lack the same service.
 pub fn largest(facts: &Facts<'_>) -> Option<DueDomain> {
     use Standing::{Announced, Gathering, Stale, Unannounced, Unanswered};
     let census = facts.census;
     let mut emergencies = Vec::new();
     for number in census.changed() {
         let domain = &census[number];
-        let new = domain.count(&[Unannounced, Unanswered]) + domain.removed;
+        let rank = |tally: &Tally| {
+            let new = tally.count(&[Unannounced, Unanswered]) + domain.removed;
+            let scope = domain.scope();
+            let is_label = matches!(scope, IncidentScope::Labels(_));
+            (Reverse(new), domain.listed(), !is_label, scope.to_string())
+        };
         let needs_stale = !domain.is_emergency_with(&[]);
         // Stale inventory is judged when a time to boot ends, and is excused afterwards.
         if !needs_stale
             || domain.count(&[Unanswered]) > 0 && domain.is_emergency_with(NEVER_ANSWERED)
         {
-            let scope = domain.scope();
-            let is_label = matches!(scope, IncidentScope::Labels(_));
-            let rank = (Reverse(new), domain.listed(), !is_label, scope.to_string());
-            emergencies.push((needs_stale, rank, number));
+            emergencies.push((
+                needs_stale,
+                rank(&domain.tally.without_services()),
+                number,
+                None,
+            ));
+        }
+        for found in census.service_emergencies(number, &[]) {
+            emergencies.push((false, rank(&found.tally), number, Some(&*found.service)));
         }
     }
     emergencies.sort_unstable();
     let spreading = emergencies.first().map(|_| facts.spreading());
     let spreading = spreading.unwrap_or_default();
-    for (needs_stale, _, number) in emergencies {
+    for (needs_stale, _, number, service) in emergencies {
         let mut hosts = members_of(facts, number, &[Unannounced, Gathering]);
+        hosts.retain(|&host| is_concerned(facts, host, service));
         if needs_stale {
             hosts.extend(members_of(facts, number, NEVER_ANSWERED));
             return Some(DueDomain {
@@ -49,12 +64,11 @@ pub fn largest(facts: &Facts<'_>) -> Option<DueDomain> {
             });
         }
         let domain = &census[number];
-        let is_part = domain.wider.is_some() || matches!(domain.scope(), IncidentScope::Parent(_));
         let wider = hosts
             .first()
             .and_then(|&host| wider_zone(facts, host, &spreading));
         let Some(wider) = wider.filter(|&wider| {
-            is_part
+            domain.is_part
                 && domain.removed == 0
                 && domain.listed() < census[wider].listed()
                 && (hosts.iter()).all(|&host| wider_zone(facts, host, &spreading) == Some(wider))
@@ -65,7 +79,8 @@ pub fn largest(facts: &Facts<'_>) -> Option<DueDomain> {
                 hosts,
             });
         };
-        if 2 * census[wider].count(&[Announced, Stale, Unannounced]) >= census[wider].listed() {
+        let tally = census.tally(wider, service);
+        if 2 * tally.count(&[Announced, Stale, Unannounced]) >= tally.listed() {
             return Some(DueDomain {
                 rule: Rule::Spreading,
                 domain: wider,
@@ -74,6 +89,17 @@ pub fn largest(facts: &Facts<'_>) -> Option<DueDomain> {
         }
     }
     None
+}
+
+/// Returns whether a failing host belongs to the emergency of a service, or else to one of deaths.
+fn is_concerned(facts: &Facts<'_>, host: TargetIndex, service: Option<&str>) -> bool {
+    let Some((name, services)) = service.zip(facts.census.services()) else {
+        return !facts.census.entry(host).is_by_service;
+    };
+    services.of_host(facts.fleet, host).any(|(entry, counted)| {
+        *counted.service == *name
+            && matches!(entry.standing, Standing::Unannounced | Standing::Gathering)
+    })
 }
 
 pub fn may_be_emergency(facts: &Facts<'_>, host: TargetIndex) -> bool {
@@ -91,7 +117,7 @@ pub fn wider_zone(
     let census = facts.census;
     census.domains_of(host).iter().find_map(|&zone| {
         let wider = census[zone].wider.filter(|_| !spreading.is_empty())?;
-        (census[zone].is_emergency_with(&[Standing::Gathering])
+        (census.has_emergency(zone, &[Standing::Gathering])
             && spreading.contains(&(wider, facts.known.audience(host))))
         .then_some(wider)
     })

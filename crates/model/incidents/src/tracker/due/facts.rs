@@ -1,8 +1,9 @@
 //! The input of the rules and of the grouping, which therefore can change nothing.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use heartprobe_fleet::Fleet;
+use probe_common::index::TargetIndex;
 
 use super::{
     Due,
@@ -13,11 +14,11 @@ use super::{
     zones::Zones,
 };
 use crate::{
-    Domains, Headline,
+    Domains, Headline, IncidentKind,
     tracker::{
         clocks::{Clocks, known::KnownHosts},
         inventory::Inventory,
-        values::{Audience, Clock, OpenIncident, Step, Times},
+        values::{Audience, Clock, OpenIncident, Step, Times, Topic},
     },
 };
 
@@ -75,6 +76,21 @@ impl<'a> Facts<'a> {
 
     pub fn domains(&self) -> Arc<Domains> {
         self.step.view.domains()
+    }
+
+    /// Returns the services that a page for these hosts would name.
+    pub fn failed_services(&self, topic: &'a Topic, hosts: &[TargetIndex]) -> Vec<&'a str> {
+        match topic.kind {
+            IncidentKind::Service => Vec::from_iter(topic.service.as_deref()),
+            IncidentKind::Zombie => {
+                let clocks = self.clocks;
+                let owed = hosts
+                    .iter()
+                    .flat_map(|&host| clocks.unannounced_services(host));
+                Vec::from_iter(owed.collect::<BTreeSet<_>>())
+            }
+            _ => Vec::new(),
+        }
     }
 
     /// Returns the zones in which an outage spreads.

@@ -24,10 +24,10 @@ pub fn end_of(
     times: Times,
 ) -> Option<Clock> {
     let candidate = waiting.get(host)?;
-    let (class, history) = (class_of(known.fleet, host)?, known.clocks.history(host));
-    let gathered = waiting.gathered(candidate, class, &history)?;
+    let (class, state) = (class_of(known.fleet, host)?, known.clocks.get(host)?);
+    let gathered = waiting.gathered(candidate, class, state.overdue(class))?;
     // In a cluster, a monitor can have verdicts before it has pinged all hosts.
-    let pings = match (role, candidate.topic.kind, history.past) {
+    let pings = match (role, candidate.topic.kind, state.history.past) {
         (Role::Alone, ..) => return Some(gathered),
         // The host may only lack a verdict because the quorum was lost.
         (_, IncidentKind::Unwatched, _) => class.policy.dead_after,

@@ -174,7 +174,13 @@ impl Groups {
         };
         let (group, counts) = (&self.all[domain], &census[domain]);
         let (name, key, needed) = (&*group.name, Group::key(&group.name), needed(group));
-        let (up, is_elastic) = (counts.count(&[Up]), group.min_up.is_some());
+        let (mut up, is_elastic) = (counts.count(&[Up]), group.min_up.is_some());
+        // Services that have paged do not run the group's clock, or they would hide or hasten its
+        // next failure. But their hosts are no replacement for those that the group has lost.
+        let has_lost_hosts = (self.memories.get(name)).is_some_and(|memory| memory.has_lost_hosts);
+        if !(is_elastic || has_lost_hosts && self.is_short(name)) {
+            up += counts.tally.count_by_service(&[Announced]);
+        }
         let labels = if up < needed {
             labels_of(group)
         } else {
@@ -200,7 +206,6 @@ impl Groups {
             return None;
         }
         // Known dead hosts excuse their own absence, but not that of the others.
-        let has_lost_hosts = memory.is_some_and(|memory| memory.has_lost_hosts);
         let has_maintenance =
             hosts.maintained > 0 || !has_lost_hosts && counts.count(&[Maintenance]) > 0;
         let announced = counts.count(&[Announced]);

@@ -73,7 +73,9 @@ pub fn take(
                     HostCondition::Silent | HostCondition::Unknown
                 ) =>
             {
-                count.silent += u32::from(!state.is_out() && !state.history.is_new());
+                let has_worked =
+                    !state.is_out() || state.has_only_paged_services() && !known.is_elastic(host);
+                count.silent += u32::from(has_worked && !state.history.is_new());
                 count.is_unsure = true;
             }
             Pending => count.failed += u32::from(state.is_out() && state.excused_until() <= clock),

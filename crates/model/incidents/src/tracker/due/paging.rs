@@ -7,7 +7,7 @@ use crate::{
     HostCondition, PagingIndex, Rule,
     paging::{Entry, Wait},
     tracker::{
-        clocks::known::KnownHosts,
+        clocks::{host::HostState, known::KnownHosts},
         values::{Claim, Clock, OpenIncident},
     },
 };
@@ -36,7 +36,9 @@ pub fn index(
             entries.insert(host, Entry::Elastic);
         } else if state.history.boot > clock {
             entries.insert(host, Entry::Booting);
-        } else if state.condition == HostCondition::Silent && !state.is_out() {
+        } else if state.condition == HostCondition::Silent
+            && (!state.is_out() || state.has_only_paged_services())
+        {
             entries.insert(host, Entry::Silent);
         }
     }
@@ -50,9 +52,10 @@ pub fn index(
                 .and_then(|_| deadlines::shared_deadline(known, host))
                 .filter(|&shared| shared < due);
             let due = shared.unwrap_or(due).max(candidate.hold);
+            let restart_end = known.clocks.get(host).and_then(HostState::restart_end);
             let wait = match rule {
                 _ if due <= clock => Wait::Gathering,
-                _ if due == candidate.hold => Wait::Allowance,
+                _ if due == candidate.hold || Some(due) == restart_end => Wait::Allowance,
                 _ if shared.is_some() => Wait::Shared,
                 Rule::Backoff => Wait::Backoff,
                 _ => Wait::Deadline,
@@ -66,8 +69,10 @@ pub fn index(
     }
     let is_outage = |open: &&OpenIncident| open.headline().kind.is_outage();
     let counted = open.iter().filter(is_outage).map(|open| {
-        let hosts = open.hosts().filter(|(_, member)| {
-            member.is_affected && matches!(member.claim, Claim::Explains | Claim::StillDown)
+        let hosts = open.hosts().filter(|&(host, member)| match member.claim {
+            // A further service of the host may wait for its own page.
+            Claim::Explains => member.is_affected && stage.waiting.get(host).is_none(),
+            claim => member.is_affected && claim == Claim::StillDown,
         });
         (open.incident.clone(), hosts.map(|(host, _)| host).collect())
     });

@@ -3,12 +3,14 @@
 use std::{cell::LazyCell, collections::BTreeMap, time::Duration};
 
 use foldhash::{HashMap, HashSet};
+use heartprobe_fleet::Group;
 
 use super::{
-    census::Census,
+    census::{Census, tally::Tally},
     emergencies::{self, DueDomain},
     facts::Facts,
     groups::Shortage,
+    headcount,
     standing::Standing,
     waiting::Need,
 };
@@ -18,7 +20,7 @@ use crate::{
         thresholds::{
             GROUP_GATHER, MAX_NAMES, MAX_SKEW, MAX_SUCCESSORS, MAX_VERDICT_WAIT, NONE_UP,
         },
-        values::{Clock, MemberId, OpenIncident},
+        values::{Clock, MemberId, OpenIncident, group_of},
     },
 };
 
@@ -84,7 +86,7 @@ pub fn none_up(facts: &Facts<'_>) -> Vec<DueDomain> {
     )
 }
 
-/// The last working host of several pages at once.
+/// The last living host of several pages at once, and so does the last one with a service.
 pub fn last_hosts(facts: &Facts<'_>) -> Vec<DueDomain> {
     let with_removed = LazyCell::new(|| {
         let announced = facts
@@ -95,16 +97,49 @@ pub fn last_hosts(facts: &Facts<'_>) -> Vec<DueDomain> {
             .filter(|record| record.is_announced);
         announced.map(|record| record.group).collect::<HashSet<_>>()
     });
+    let had_several = |tally: &Tally, key| tally.listed() > 1 || with_removed.contains(&key);
     let is_last = |shortage: &&Shortage| {
-        let counts = &facts.census[shortage.domain];
+        let tally = &facts.census[shortage.domain].tally;
         !shortage.hosts.is_unsure
-            && counts.count(&[Standing::Gathering]) == 0
-            && counts.count(&[Standing::Unannounced]) == 1
-            && (counts.listed() > 1 || with_removed.contains(&shortage.key))
+            && tally.zombies() + tally.count(&[Standing::Gathering]) == 0
+            && tally.count(&[Standing::Unannounced]) == 1
+            && had_several(tally, shortage.key)
     };
     let mut groups: Vec<_> = facts.groups.unannounced().filter(is_last).collect();
     groups.sort_by_key(|shortage| &shortage.group.name);
-    with_hosts(facts, Rule::LastHost, &groups, &[Standing::Unannounced])
+    let mut due = with_hosts(facts, Rule::LastHost, &groups, &[Standing::Unannounced]);
+    due.extend(last_with_service(facts, had_several));
+    due
+}
+
+/// Returns by group the hosts whose failure has left a service without a working host.
+fn last_with_service(
+    facts: &Facts<'_>,
+    had_several: impl Fn(&Tally, u64) -> bool,
+) -> Vec<DueDomain> {
+    let (census, mut groups) = (facts.census, BTreeMap::<_, Vec<_>>::new());
+    let Some(services) = census.services() else {
+        return Vec::new();
+    };
+    for host in emergencies::failing(facts, &[Standing::Unannounced]) {
+        let is_last = services.of_host(facts.fleet, host).any(|(entry, counted)| {
+            entry.standing == Standing::Unannounced
+                && counted.tally.count(&[Standing::Up, Standing::Gathering]) == 0
+                && had_several(&counted.tally, Group::key(group_of(facts.fleet, host)))
+        });
+        if let Some(group) = census.group_of(host).filter(|_| is_last) {
+            groups.entry(group).or_default().push(host);
+        }
+    }
+    let (known, domains) = (facts.known, groups.keys().copied());
+    let others = headcount::take(known, census, facts.step, facts.clock, domains);
+    groups.retain(|group, _| others.get(group).is_none_or(|hosts| !hosts.is_unsure));
+    let due = |(domain, hosts)| DueDomain {
+        rule: Rule::LastHost,
+        domain,
+        hosts,
+    };
+    groups.into_iter().map(due).collect()
 }
 
 /// Returns the groups that are due without a host to page for, followed by those that soon are.

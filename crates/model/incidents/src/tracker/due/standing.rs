@@ -2,12 +2,15 @@
 
 use probe_common::index::TargetIndex;
 
-use super::waiting::{Need, Phase, Waiting};
+use super::{
+    census::tally::Entry,
+    waiting::{Need, Phase, Waiting},
+};
 use crate::{
     Headline, HostCondition, IncidentKind, Pattern,
     tracker::{
-        clocks::known::KnownHosts,
-        values::{Clock, Topic},
+        clocks::{host::HostState, known::KnownHosts},
+        values::{Clock, ServiceClock, Topic},
     },
 };
 
@@ -98,4 +101,34 @@ pub fn derive(
             _ => return None,
         },
     })
+}
+
+/// Returns how a host with this standing counts as a whole.
+pub fn entry(known: KnownHosts<'_>, host: TargetIndex, standing: Standing) -> Entry {
+    use Standing::{Announced, Elastic, Gathering, Unannounced};
+    Entry {
+        standing,
+        is_by_service: matches!(standing, Gathering | Unannounced | Announced | Elastic)
+            && known.fleet.services_of(host).next().is_some()
+            && (known.clocks.get(host)).is_some_and(HostState::lacks_only_services),
+    }
+}
+
+/// Returns how a host counts for one of its services, if it counts like this as a `whole`.
+pub fn of_service(state: Option<&HostState>, whole: Entry, service: &str) -> Entry {
+    let clock = state.and_then(|state| state.services.get(service));
+    if clock.is_some_and(ServiceClock::is_known_dead) {
+        return Entry::of_host(Standing::Maintenance);
+    }
+    let announced = Entry {
+        standing: Standing::Announced,
+        ..whole
+    };
+    match (clock.filter(|clock| clock.is_dead()), whole.is_by_service) {
+        (None, true) => Entry::UP,
+        (Some(clock), true) if !clock.is_owed() => announced,
+        // A death cannot end a service that had already failed.
+        (Some(clock), false) if clock.has_page() => announced,
+        _ => whole,
+    }
 }

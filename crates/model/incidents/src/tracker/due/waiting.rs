@@ -10,7 +10,7 @@ use crate::{
     tracker::{
         clocks::host::HostState,
         thresholds::{GATHER_QUIET, MAX_GATHER, MAX_REJOIN_WAIT, MAX_VERDICT_WAIT},
-        values::{Clock, History, Past, Role, Step, Times, Topic},
+        values::{Clock, Past, Role, Step, Times, Topic},
     },
 };
 
@@ -168,6 +168,12 @@ impl Waiting {
         self.hosts.get(&host)
     }
 
+    /// Returns whether a host waits with the verdict that it is out of service.
+    pub fn has_outage(&self) -> bool {
+        let mut candidates = self.hosts.values();
+        candidates.any(|candidate| candidate.since.is_some() && candidate.topic.kind.is_outage())
+    }
+
     pub fn is_at(&self, host: TargetIndex, phase: Phase) -> bool {
         self.get(host)
             .is_some_and(|candidate| candidate.phase == phase)
@@ -256,7 +262,7 @@ impl Waiting {
         &self,
         candidate: &Candidate,
         class: &Class,
-        history: &History,
+        overdue: Option<Clock>,
     ) -> Option<Clock> {
         let (since, kind) = (candidate.since?, candidate.topic.kind);
         // Hosts that fail together are pinged up to an interval apart. By default all are
@@ -278,9 +284,7 @@ impl Waiting {
         let complete = last + GATHER_QUIET.min(class.interval);
         let latest = since + MAX_GATHER.min(class.interval.max(GATHER_QUIET));
         let gathered = complete.min(latest).max(since + notice);
-        let overdue = history
-            .overdue(class)
-            .map_or(gathered, |overdue| overdue.max(since));
+        let overdue = overdue.map_or(gathered, |overdue| overdue.max(since));
         Some(gathered.min(overdue).max(candidate.hold))
     }
 }

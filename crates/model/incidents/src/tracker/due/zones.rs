@@ -53,9 +53,20 @@ impl Zones {
                 && let zone = &census[number]
                 && let Some(wider) = zone.wider
                 && clock < *paged + MEMORY
-                && 2 * zone.count(&[Standing::Announced]) >= zone.listed()
+                && let by_service = zone.tally.count_by_service(&[Standing::Announced])
+                && let ignored = if audience.service.is_some() {
+                    0
+                } else {
+                    by_service
+                }
+                && 2 * (zone.count(&[Standing::Announced]) - ignored) >= zone.listed()
             {
-                let key = (wider, audience.severity as u8, &audience.owner);
+                let key = (
+                    wider,
+                    audience.severity as u8,
+                    &audience.owner,
+                    audience.service,
+                );
                 parts.entry(key).or_default().push((number, audience));
             }
         }

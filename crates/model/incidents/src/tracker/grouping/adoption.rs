@@ -10,7 +10,7 @@ use probe_common::index::TargetIndex;
 
 use super::{latecomers, machines, scopes};
 use crate::{
-    Headline, IncidentScope, Pattern, Rule,
+    Headline, IncidentKind, IncidentScope, Pattern, Rule,
     tracker::{
         due::{elastic, facts::Facts},
         thresholds::{CATCH_UP, MAX_SKEW},
@@ -59,6 +59,21 @@ impl Offers {
     }
 }
 
+/// Returns whether a host has the symptom of another monitor's incident. That monitor may know of
+/// more pages for the host's services than this one, or of fewer.
+pub fn fits(facts: &Facts<'_>, topic: &Topic, host: TargetIndex) -> bool {
+    let clocks = facts.clocks;
+    let is_owed = |name| clocks.unannounced_services(host).any(|owed| owed == name);
+    [
+        clocks.topic(host),
+        Topic::of_condition(clocks.condition(host)),
+    ]
+    .iter()
+    .flatten()
+    .any(|found| found == topic)
+        || topic.kind == IncidentKind::Service && topic.service.as_deref().is_some_and(is_owed)
+}
+
 /// Returns the decision behind another monitor's incident, and its time on this one's clock.
 fn reconstruct(facts: &Facts<'_>, offer: &Headline, heard: Clock) -> (Decision, Clock) {
     let (topic, clocks, clock) = (Topic::of(offer), facts.clocks, facts.clock);
@@ -81,7 +96,7 @@ fn reconstruct(facts: &Facts<'_>, offer: &Headline, heard: Clock) -> (Decision, 
         let is_in_time = latecomers::failed_with(facts, offer, opened, host)
             || !is_news && latecomers::is_undated(facts, host);
         let has_booted = history.boot <= clock + CATCH_UP;
-        Topic::of_condition(clocks.condition(host)).as_ref() == Some(&topic)
+        fits(facts, &topic, host)
             && facts.known.reaches(offer, host)
             && !is_excused(host)
             && match offer.rule {
@@ -113,7 +128,10 @@ fn reconstruct(facts: &Facts<'_>, offer: &Headline, heard: Clock) -> (Decision, 
                 .filter(is_member),
         );
     } else {
-        let mut candidates = facts.waiting.select(&topic, |_| true);
+        let waiting = facts.waiting.iter().filter(|&(host, candidate)| {
+            candidate.topic == topic || topic.kind.is_of_services() && fits(facts, &topic, host)
+        });
+        let mut candidates: Vec<_> = waiting.map(|(host, _)| host).collect();
         // The hosts may be in another incident here. This one must still reach the leader's
         // actions, and survive a failover.
         let is_overdue = (heard + CATCH_UP..heard + MAX_SKEW).contains(&clock)

@@ -7,7 +7,7 @@ use crate::{
     IncidentKind, IncidentScope, Rule,
     search::FailedScope,
     tracker::{
-        due::{census::is_emergency, emergencies, facts::Facts, rules, waiting::Phase},
+        due::{census::tally::is_emergency, emergencies, facts::Facts, rules, waiting::Phase},
         thresholds::{
             MAX_VERDICT_WAIT, MIN_PARTIAL_SCOPES, MIN_SHARED_HOSTS, MIN_SIMULTANEOUS,
             OUTAGE_INTERVALS,
@@ -91,7 +91,7 @@ fn can_await_verdicts(facts: &Facts<'_>, host: TargetIndex) -> bool {
     else {
         return false;
     };
-    let overdue = facts.clocks.history(host).overdue(class);
+    let overdue = (facts.clocks.get(host)).and_then(|state| state.overdue(class));
     facts.now < since + (class.interval * 11 / 10).min(MAX_VERDICT_WAIT)
         && overdue.is_none_or(|overdue| facts.now < overdue)
 }

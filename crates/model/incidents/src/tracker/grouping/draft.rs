@@ -14,12 +14,12 @@ use probe_common::index::TargetIndex;
 
 use super::parents;
 use crate::{
-    Headline, IncidentFacts, IncidentKind, IncidentScope, Measurement, Owner, Pattern, Rule,
-    ServiceFault, Severity, text,
+    Headline, IncidentFacts, IncidentKind, IncidentScope, Measurement, Pattern, Rule, ServiceFault,
+    Severity, text,
     tracker::{
         due::{facts::Facts, standing::Standing},
         thresholds::MAX_NAMES,
-        values::{Decision, group_of, has},
+        values::Decision,
     },
 };
 
@@ -216,6 +216,17 @@ fn cause_with_services(
     (if is_telling { cause } else { Opening::None }, dead)
 }
 
+/// Returns the cause of a host's verdict, without the services that have already paged.
+fn new_cause(facts: &Facts<'_>, host: TargetIndex) -> Option<Cause> {
+    let is_new = |name: &str| {
+        facts
+            .clocks
+            .unannounced_services(host)
+            .any(|owed| owed == name)
+    };
+    Some(facts.step.view.cause(host)?.with_only(&is_new))
+}
+
 /// Returns whether most of these hosts are down only because their replies are too slow.
 fn reply_too_late(facts: &Facts<'_>, hosts: &[TargetIndex]) -> bool {
     most_have(facts, hosts, |cause| {
@@ -226,14 +237,12 @@ fn reply_too_late(facts: &Facts<'_>, hosts: &[TargetIndex]) -> bool {
 /// Returns whether the causes of most of these hosts pass a test.
 fn most_have(facts: &Facts<'_>, hosts: &[TargetIndex], test: fn(&Cause) -> bool) -> bool {
     let sample = sample(hosts);
-    let causes = sample
-        .clone()
-        .filter_map(|&host| facts.step.view.cause(host));
+    let causes = sample.clone().filter_map(|&host| new_cause(facts, host));
     2 * causes.filter(test).count() > sample.len()
 }
 
 fn most_common_kind(facts: &Facts<'_>, hosts: &[TargetIndex]) -> Option<CauseKind> {
-    let causes = sample(hosts).filter_map(|&host| facts.step.view.cause(host));
+    let causes = sample(hosts).filter_map(|&host| new_cause(facts, host));
     let kinds: Vec<_> = causes.map(|cause| cause.kind()).collect();
     let count = |kind: &CauseKind| kinds.iter().filter(|&other| other == kind).count();
     kinds.iter().copied().max_by_key(count)
@@ -263,7 +272,7 @@ fn cause(
         (IncidentScope::Target(id), ..) => {
             // With the other kinds the verdict is `up`, and its cause says nothing.
             let is_telling = topic.kind.is_outage() || topic.kind == IncidentKind::Slow;
-            let cause = facts.step.view.cause(facts.fleet.find(id)?);
+            let cause = new_cause(facts, facts.fleet.find(id)?);
             Opening::Verdict(cause.filter(|_| is_telling)?)
         }
         (_, Rule::NoneUp, _) => Opening::NoneUp,
@@ -335,61 +344,4 @@ fn names(facts: &Facts<'_>, decision: &Decision, naming: Naming<'_>) -> String {
         (0..targets.len() + decision.removed.len()).map(name),
         MAX_NAMES,
     )
-}
-
-/// Rule 4: adds how many hosts of the scope are down in all. For one host that is its group.
-pub fn add_total(facts: &Facts<'_>, draft: &mut Headline, part: &Decision, whole: &Decision) {
-    use Standing::{Announced, Elastic, Pending, Stale, Unannounced, Unanswered};
-    let census = facts.census;
-    if let IncidentScope::Target(id) = &part.scope {
-        let name = &id.group;
-        let group = census.find(&IncidentScope::label("group", name));
-        if let Some(group) = group
-            .map(|at| &census[at])
-            .filter(|domain| domain.listed() > 1)
-        {
-            let clocks = facts
-                .clocks
-                .iter()
-                .take_while(|_| group.count(&[Pending]) > 0);
-            let booting = clocks.filter(|&(host, state)| {
-                census.standing(host) == Pending
-                    && state.is_out()
-                    && state.history.is_new()
-                    && group_of(facts.fleet, host) == &**name
-            });
-            let down = group
-                .count(&[Unannounced, Unanswered, Announced, Stale, Elastic])
-                .max(1)
-                + booting.count() as u32;
-            let down = down.min(group.listed());
-            draft.add_total(down, group.listed());
-        }
-    } else {
-        let domains = facts.domains();
-        let is_in_scope = domains.scope_filter(&part.scope);
-        let others = facts.clocks.iter().filter(|&(host, state)| {
-            (state.is_out() || census.standing(host) == Announced || has(&whole.hosts, host))
-                && is_in_scope(host)
-                && !has(&part.hosts, host)
-        });
-        let removed = (whole.removed.len() - part.removed.len()) as u32;
-        draft.down = draft.count + removed + others.count() as u32;
-        draft.total += removed * u32::from(part.scope != IncidentScope::Other);
-        let total = Some(draft.total).filter(|&total| total > 0);
-        draft.down = total.map_or(draft.down, |total| draft.down.min(total));
-        if draft.down > draft.count || total.is_none() {
-            let total = total.unwrap_or(domains.hosts).max(draft.down);
-            if let Some(label) = &facts.step.settings.owner_label
-                && draft.total > 0
-                && (removed > 0 || whole.hosts.iter().any(|&host| !has(&part.hosts, host)))
-            {
-                draft.facts.owner = Some(Owner {
-                    label: label.clone(),
-                    value: draft.labels.get(label).cloned(),
-                });
-            }
-            draft.add_total(draft.down, total);
-        }
-    }
 }

@@ -7,12 +7,13 @@ use std::{cell::OnceCell, net::IpAddr, sync::Arc};
 use foldhash::{HashMap, HashSet};
 use probe_common::index::TargetIndex;
 
+use super::adoption;
 use crate::{
     Headline, HostCondition, IncidentKind, SharedMembers,
     tracker::{
         compat::ELASTIC_HOSTS,
         due::{facts::Facts, waiting::Need},
-        values::{MemberId, OpenIncident, sort},
+        values::{MemberId, OpenIncident, Topic, sort},
     },
 };
 
@@ -143,6 +144,8 @@ fn awaits(facts: &Facts<'_>, headline: &Headline, host: TargetIndex) -> bool {
     facts.waiting.get(host).is_some_and(|candidate| {
         (candidate.need != Need::Elastic || facts.groups.elastic.needs(facts.fleet, host))
             && (candidate.topic.matches(headline)
+                || headline.kind.is_of_services()
+                    && adoption::fits(facts, &Topic::of(headline), host)
                 || (candidate.topic.kind, headline.kind)
                     == (IncidentKind::Unwatched, IncidentKind::Down))
     }) && facts.known.reaches(headline, host)

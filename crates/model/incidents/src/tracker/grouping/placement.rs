@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Placement, by_site, draft, limit, machines, scopes, unwatched, whole_groups};
+use super::{Placement, by_site, draft, limit, machines, scopes, total, unwatched, whole_groups};
 use crate::{
     Headline, IncidentKind, IncidentScope, Pattern, Rule,
     tracker::{
@@ -124,7 +124,7 @@ pub fn place(
                 .absorbs
                 .extend(previous.map(|open| open.headline().id.clone()));
         }
-        draft::add_total(facts, &mut draft, &part, whole);
+        total::add(facts, &mut draft, &part, whole);
     }
     (Placement::Open(draft.into()), part)
 }

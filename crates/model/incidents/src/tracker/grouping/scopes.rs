@@ -48,7 +48,14 @@ pub fn find(
     let census = facts.census;
     let mut explained = facts.clocks.hosts();
     explained.retain(|&host| !matches!(census.standing(host), Standing::Up | Standing::Gathering));
-    if !topic.kind.is_outage() {
+    if topic.kind.is_outage() {
+        // A host on which only other services are dead is evidence against its scope.
+        let services = facts.failed_services(topic, bad);
+        explained.retain(|&host| {
+            !census.entry(host).is_by_service
+                || (facts.clocks.get(host)).is_some_and(|state| state.is_out_for(&services))
+        });
+    } else {
         let as_bad = facts.open.iter();
         let as_bad = as_bad.filter(|open| open.headline().kind <= topic.kind);
         explained.extend(as_bad.flat_map(OpenIncident::affected));
@@ -98,7 +105,7 @@ pub fn by_symptom(
     let (domain, mut topics) = (&facts.census[domain], BTreeMap::new());
     sort(&mut hosts);
     for host in hosts {
-        let topic = Topic::of_condition(facts.clocks.condition(host)).unwrap_or(Topic::DOWN);
+        let topic = facts.clocks.topic(host).unwrap_or(Topic::DOWN);
         topics.entry(topic).or_insert_with(Vec::new).push(host);
     }
     if topics.is_empty() {

@@ -7,7 +7,7 @@ use super::{Placement, draft, machines, scopes};
 use crate::{
     Headline, IncidentScope, Pattern, Rule,
     tracker::{
-        due::{census::is_emergency, facts::Facts},
+        due::{census::tally::is_emergency, facts::Facts},
         thresholds::{MAX_TYPOS, MIN_SHARED_HOSTS},
         values::{Decision, Topic, group_of, has},
     },

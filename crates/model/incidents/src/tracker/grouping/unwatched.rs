@@ -74,7 +74,8 @@ fn location(facts: &Facts<'_>, part: &[TargetIndex], whole: &[TargetIndex]) -> S
     let scope = domains.narrowest(&all, &facts.step.settings.topology);
     let extent = domains.extent(&scope);
     let unwell = facts.clocks.iter().filter(|&(host, _)| {
-        facts.census.standing(host) != Standing::Up && domains.contains(&extent, host)
+        let entry = facts.census.entry(host);
+        entry.standing != Standing::Up && !entry.is_by_service && domains.contains(&extent, host)
     });
     match fleet.target(part[0]).map(|target| fleet.id_of(target)) {
         Some(id) if all.len() == 1 => format!("{}/{}", id.group, id.target),

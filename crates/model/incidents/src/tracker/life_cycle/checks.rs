@@ -4,11 +4,15 @@
 use std::{cmp::Reverse, time::Duration};
 
 use heartprobe_verdicts::check_failure::FailedCheck;
+use probe_common::index::TargetIndex;
 
 use super::{figures::note_crash_loop, ledger::Ledger};
 use crate::{
-    IncidentKind, Pattern,
-    tracker::values::{Clock, OpenIncident, Step},
+    IncidentKind, Pattern, ServiceFault,
+    tracker::{
+        clocks::Clocks,
+        values::{Clock, OpenIncident, ServiceClock, Step},
+    },
 };
 
 /// How often the reasons are read. No verdict reports a new one.
@@ -21,7 +25,7 @@ const SAMPLE: usize = 100;
 /// withdrawn just before the verdict, and the incident must keep it.
 const GRACE: Duration = Duration::from_secs(4);
 
-pub fn update(step: &Step<'_>, ledger: &mut Ledger) {
+pub fn update(step: &Step<'_>, ledger: &mut Ledger, clocks: &Clocks) {
     let clock = ledger.clock;
     if step.view.fleet().services.is_empty() {
         return;
@@ -39,21 +43,46 @@ pub fn update(step: &Step<'_>, ledger: &mut Ledger) {
                 let host: Vec<_> = open.affected().collect();
                 note_crash_loop(step, open, &host);
             }
-            read(step, open, clock);
+            read(step, open, clocks, clock);
         }
     }
 }
 
-fn read(step: &Step<'_>, open: &mut OpenIncident, clock: Clock) {
-    let sample = open.affected().step_by(open.members.len() / SAMPLE + 1);
-    let mut found: Vec<_> = (sample.filter_map(|host| step.view.failed_checks(host))).collect();
-    let has_dead = !found.is_empty();
+/// Returns the known reasons for the services of a member that its incident is about; `None` if
+/// the host has no dead service.
+fn of_member(
+    step: &Step<'_>,
+    open: &OpenIncident,
+    clocks: &Clocks,
+    host: TargetIndex,
+) -> Option<Vec<FailedCheck>> {
     let is_flapping = open.headline().kind == IncidentKind::Flapping;
-    let looping = open.incident.crash_loop.as_ref().filter(|_| is_flapping);
-    let service = (looping.map(|crashes| &*crashes.service)).or(open.headline().service.as_deref());
-    for checks in &mut found {
-        checks.retain(|check| service.is_none_or(|service| *check.service == *service));
+    let named = match open.incident.crash_loop.as_ref().filter(|_| is_flapping) {
+        Some(crashes) => std::slice::from_ref(&crashes.service),
+        None => open.services_of(open.member(host)?),
+    };
+    let has_page = |name: &str| {
+        Some(
+            clocks
+                .get(host)?
+                .services
+                .get(name)
+                .is_some_and(ServiceClock::has_page),
+        )
+    };
+    let mut checks = step.view.failed_checks(host)?;
+    if named.iter().all(|name| name == ServiceFault::PROBE) {
+        checks.retain(|check| has_page(&check.service) != Some(true));
+    } else {
+        checks.retain(|check| named.iter().any(|name| **name == *check.service));
     }
+    Some(checks)
+}
+
+fn read(step: &Step<'_>, open: &mut OpenIncident, clocks: &Clocks, clock: Clock) {
+    let sample = open.affected().step_by(open.members.len() / SAMPLE + 1);
+    let found: Vec<_> = (sample.filter_map(|host| of_member(step, open, clocks, host))).collect();
+    let has_dead = !found.is_empty();
     let without_reason = found.iter().filter(|checks| checks.is_empty()).count();
     let check = most_common(found.concat(), without_reason);
     let is_unexplained = has_dead && check.is_none();

@@ -149,10 +149,13 @@ pub fn note_crash_loop(step: &Step<'_>, open: &mut OpenIncident, members: &[Targ
             let names = step.view.cause(host).map(|cause| cause.facts().names);
             names.is_some_and(|names| names.iter().any(|name| **name == *crashes.service))
         };
-        (!is_of_one_host || is_dead()).then_some(crashes)
+        let named = open
+            .member(host)
+            .map_or(&[][..], |member| open.services_of(member));
+        let is_named = named.is_empty() || named.contains(&crashes.service);
+        (is_named && (!is_of_one_host || is_dead())).then_some(crashes)
     });
     let mut loops: Vec<_> = loops.collect();
-    loops.retain(|crashes| (headline.service.as_ref()).is_none_or(|name| *name == crashes.service));
     loops.sort_by(|one, other| one.service.cmp(&other.service));
     let mut by_service = loops.chunk_by(|one, other| one.service == other.service);
     let most = by_service.find(|alike| 2 * alike.len() > hosts.len());

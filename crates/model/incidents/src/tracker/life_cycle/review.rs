@@ -96,7 +96,9 @@ fn update_members(
             let peers = elsewhere.get_or_insert_with(|| PeerStatus::new(step, &headline.id));
             return peers
                 .of(member, known.inventory.records.0.contains_key(&member.key))
-                .unwrap_or_else(|| status::of_removed(known, groups, step, &incident, member));
+                .unwrap_or_else(|| {
+                    status::of_removed(known, groups, step, &incident, member, clock)
+                });
         };
         let named = services
             .get(&member.key)

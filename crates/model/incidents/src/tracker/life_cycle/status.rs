@@ -8,7 +8,7 @@ use crate::{
     tracker::{
         clocks::{host::HostState, known::KnownHosts},
         due::{elastic, groups::Groups},
-        values::{Member, Past, Status, Step, Topic},
+        values::{Clock, Member, Past, Status, Step, Topic},
     },
 };
 
@@ -61,6 +61,14 @@ pub fn of_host(
             _ => unclear,
         },
         current if kind == IncidentKind::Unwatched && current != kind => Status::Well,
+        // The host is back, and the services that it lacks have their own incidents.
+        current
+            if kind == IncidentKind::Down
+                && current.is_of_services()
+                && (known.clocks.get(host)).is_some_and(HostState::has_only_paged_services) =>
+        {
+            Status::Well
+        }
         // Something worse hides whether it has recovered.
         current if current < kind && !matches!(condition, HostCondition::Suspect(_)) => unclear,
         current if current == kind && !topic.matches(headline) => Status::Well,
@@ -116,7 +124,7 @@ pub fn of_services(
         .filter(|kind| kind.is_of_services());
     match (state.services.status(named)?, kind) {
         (Status::Failing, Some(kind))
-            if kind >= headline.kind && !known.reaches(headline, host) =>
+            if kind >= headline.kind && !known.reaches_with(headline, host, kind) =>
         {
             Some(Status::Unannounced)
         }
@@ -149,6 +157,7 @@ pub fn of_removed(
     step: &Step<'_>,
     incident: &Incident,
     member: &Member,
+    clock: Clock,
 ) -> Status {
     let (headline, record) = (
         &incident.headline,
@@ -174,12 +183,17 @@ pub fn of_removed(
         .clone();
     labels.extend(group.map(|name| ("group".to_owned(), name.to_owned())));
     let is_page = headline.kind.is_outage() && headline.pattern == Pattern::Outage;
+    // A group whose services have paged becomes short only when it is counted after the removal.
+    let is_uncounted = record.left == Some(clock) && record.services.fail_without_probe();
     if step.view.excuses(member.key, &labels) {
         Status::Withdrawn
     } else if record.removed.is_some() || is_page && group.is_some_and(|name| groups.is_short(name))
     {
         Status::Failing
-    } else if record.left.is_none() || group.is_some_and(|name| known.fleet.is_incomplete(name)) {
+    } else if record.left.is_none()
+        || is_uncounted
+        || group.is_some_and(|name| known.fleet.is_incomplete(name))
+    {
         Status::Unclear
     } else {
         Status::Withdrawn

@@ -17,6 +17,9 @@ pub struct Audience {
     /// Pages for unwatched hosts have a backoff of their own, which delays no dead host.
     #[serde(default)]
     pub is_unwatched: bool,
+    /// So have the pages for each service. This is the hash of its name; for zombies, of no name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub service: Option<u64>,
 }
 
 /// A host that was removed while it was unannounced.

@@ -101,6 +101,36 @@ impl Downtime {
         self.since.is_some() || clock < self.ended.get().saturating_add(resolve_after)
     }
 
+    /// Returns the sum as it was at `clock`; zero if a failure at that time would not add to it.
+    pub fn sum_at(&self, clock: Clock, resolve_after: Duration) -> Duration {
+        match self.since() {
+            Some(since) => self.earlier.get() + clock.saturating_sub(since),
+            None if self.counts_at(clock, resolve_after) => {
+                (self.earlier.get()).saturating_sub(self.ended.get().saturating_sub(clock))
+            }
+            None => Duration::ZERO,
+        }
+    }
+
+    /// Returns the sum of the outages that have ended.
+    pub const fn earlier(&self) -> Duration {
+        self.earlier.get()
+    }
+
+    /// Returns the same with a further outage in the past.
+    pub fn plus(self, time: Duration) -> Self {
+        Self {
+            earlier: (self.earlier.get() + time).into(),
+            ..self
+        }
+    }
+
+    /// Returns a key that is least for the clock that reaches any deadline first.
+    pub fn rank(&self) -> Clock {
+        let due = self.reaches(Duration::from_hours(24));
+        due.unwrap_or(Clock::MAX)
+    }
+
     /// Returns when the present outage brings the sum to `limit`.
     pub fn reaches(&self, limit: Duration) -> Option<Clock> {
         Some(self.since()? + limit.saturating_sub(self.earlier.get()))

@@ -2,11 +2,9 @@
 
 use std::time::Duration;
 
-use heartprobe_fleet::Class;
 use serde::{Deserialize, Serialize};
 
 use super::{downtime::Downtime, step::Clock};
-use crate::tracker::thresholds::MAX_GATHER;
 
 /// Whether a host has ever answered.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,13 +57,6 @@ impl History {
     /// Returns whether the host has not been up since it was listed.
     pub const fn is_new(&self) -> bool {
         !self.boot.is_zero()
-    }
-
-    /// Returns when a host in a crash loop stops waiting for others. Each of its outages may be
-    /// shorter than that wait.
-    pub fn overdue(&self, class: &Class) -> Option<Clock> {
-        let overdue = self.downtime.reaches(class.incident_after + MAX_GATHER);
-        overdue.filter(|_| self.downtime.is_repeated())
     }
 
     pub const fn note_answer(&mut self) {

@@ -209,6 +209,12 @@ impl OpenIncident {
         self.members.get(&MemberId::Host(host))
     }
 
+    /// Returns the services of a member that the page has named.
+    pub fn services_of(&self, member: &Member) -> &[String] {
+        let named = self.services.get(&member.key);
+        named.map_or(self.headline().service.as_slice(), Vec::as_slice)
+    }
+
     /// Returns whether any of these sorted hosts is a member.
     pub fn has_any(&self, hosts: &[TargetIndex]) -> bool {
         if hosts.len() < self.members.len() {

@@ -1,43 +1,130 @@
 //! The clock of each service. A host has one symptom, but a page covers only the services that it
 //! has named.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
 
 use super::{
     downtime::Downtime,
-    open::{OpenIncident, Status},
-    step::Clock,
+    history::History,
+    open::{Claim, OpenIncident, Status},
+    step::{Clock, Step},
+    topic::Topic,
 };
 use crate::{
-    FleetView, HostCondition, IncidentKind, ServiceFault, ServiceState,
-    tracker::thresholds::PROBE_AFTERMATH,
+    FleetView, HostCondition, ServiceFault, ServiceState,
+    tracker::thresholds::{MAX_VERDICT_WAIT, PROBE_AFTERMATH},
 };
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-struct ServiceClock {
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
+pub struct ServiceClock {
     name: String,
     downtime: Downtime,
+    /// For how long its host had lately been silent when its present outage began.
+    #[serde(default, skip_serializing_if = "Duration::is_zero")]
+    after_silence: Duration,
+    /// Whether its present restart is for a failed check. The reason may be withdrawn earlier.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    has_failed_check: bool,
     /// `None`: it works.
     #[serde(skip)]
     state: Option<ServiceState>,
+    /// The step at which its present outage was first read.
+    #[serde(skip)]
+    noticed: Clock,
     /// Whether it has announced a restart, during which its host counted as well.
     #[serde(skip)]
     has_restarted: bool,
+    /// Whether an incident explains it now.
     #[serde(skip)]
     is_announced: bool,
+    /// Whether an open incident of services has named it, whatever has become of its host since.
+    #[serde(skip)]
+    has_page: bool,
 }
 
 impl ServiceClock {
-    fn is_dead(&self) -> bool {
-        self.state == Some(ServiceState::Dead)
+    pub const fn is_dead(&self) -> bool {
+        matches!(
+            self.state,
+            Some(ServiceState::Dead | ServiceState::FailedRestarting(_))
+        )
     }
 
-    fn is_owed(&self) -> bool {
+    pub fn is_known_dead(&self) -> bool {
+        self.state == Some(ServiceState::KnownDead)
+    }
+
+    pub const fn is_owed(&self) -> bool {
         self.is_dead() && !self.is_announced
     }
+
+    pub const fn has_page(&self) -> bool {
+        self.has_page
+    }
+
+    fn is_probe(&self) -> bool {
+        self.name == ServiceFault::PROBE
+    }
+
+    /// Returns when the allowance of a restart for a failed check ends.
+    fn restart_end(&self) -> Option<Clock> {
+        let Some(ServiceState::FailedRestarting(allowance)) = self.state else {
+            return None;
+        };
+        Some(self.downtime.reaches(allowance)? + MAX_VERDICT_WAIT)
+    }
+
+    /// Returns the time in which it has not worked, by its own fault or that of its host.
+    fn total(&self, host: &History) -> Downtime {
+        if self.has_restarted {
+            return self.downtime;
+        }
+        at_most(self.downtime.plus(self.after_silence), host)
+    }
+
+    fn update(
+        &mut self,
+        fault: Option<&ServiceFault>,
+        host: &History,
+        step: &Step<'_>,
+        clock: Clock,
+    ) {
+        let resolve_after = step.settings.resolve_after;
+        let Some(fault) = fault else {
+            self.downtime.end(clock);
+            (self.state, self.has_failed_check) = (None, false);
+            return;
+        };
+        if self.downtime.since().is_none() {
+            let since =
+                clock.saturating_sub(fault.since.map_or(Duration::ZERO, |time| step.age_of(time)));
+            self.downtime.begin(since, since, resolve_after);
+            (self.noticed, self.after_silence) = (clock, host.silence.sum_at(since, resolve_after));
+        }
+        self.has_failed_check |= matches!(fault.state, ServiceState::FailedRestarting(_));
+        self.state = Some(match fault.state {
+            ServiceState::Restarting(allowance) | ServiceState::FailedRestarting(allowance) => {
+                self.has_restarted = true;
+                if self.downtime.is_repeated() && self.downtime.reaches(allowance) <= Some(clock) {
+                    ServiceState::Dead
+                } else if self.has_failed_check {
+                    ServiceState::FailedRestarting(allowance)
+                } else {
+                    fault.state
+                }
+            }
+            state => state,
+        });
+    }
+}
+
+/// Limits a sum to the clock of the whole host, because its parts may overlap.
+fn at_most(sum: Downtime, host: &History) -> Downtime {
+    std::cmp::max_by_key(host.downtime, sum, Downtime::rank)
 }
 
 /// The services of one host that do not work, or have just recovered.
@@ -83,6 +170,7 @@ impl ServiceClocks {
             faults.push(ServiceFault {
                 name,
                 state: ServiceState::Dead,
+                since: None,
             });
         }
         Some(faults)
@@ -92,13 +180,17 @@ impl ServiceClocks {
     pub fn update(
         &mut self,
         faults: Option<&[ServiceFault]>,
+        host: &History,
+        step: &Step<'_>,
         clock: Clock,
-        resolve_after: Duration,
     ) -> bool {
-        self.0
-            .retain(|service| service.downtime.counts_at(clock, resolve_after));
+        let resolve_after = step.settings.resolve_after;
+        if faults.is_some() {
+            (self.0).retain(|service| service.downtime.counts_at(clock, resolve_after));
+        }
         for fault in faults.into_iter().flatten() {
             if self.get(&fault.name).is_none() {
+                self.0.reserve_exact(1);
                 self.0.push(ServiceClock {
                     name: fault.name.to_string(),
                     ..ServiceClock::default()
@@ -107,34 +199,24 @@ impl ServiceClocks {
         }
         let mut is_changed = false;
         for service in &mut self.0 {
+            let before = service.state;
             // While the whole host restarts, its own clock runs instead.
-            if faults.is_none() && !matches!(service.state, Some(ServiceState::Restarting(_))) {
-                continue;
+            if faults.is_some() || matches!(before, Some(ServiceState::Restarting(_))) {
+                let mut faults = faults.into_iter().flatten();
+                let fault = faults.find(|fault| *fault.name == service.name);
+                service.update(fault, host, step, clock);
+                is_changed |= service.state != before;
             }
-            let mut state = faults
-                .into_iter()
-                .flatten()
-                .find(|fault| *fault.name == service.name)
-                .map(|fault| fault.state);
-            match state {
-                Some(_) => service.downtime.begin(clock, clock, resolve_after),
-                None => service.downtime.end(clock),
-            }
-            if let Some(ServiceState::Restarting(allowance)) = state {
-                service.has_restarted = true;
-                if service.downtime.is_repeated()
-                    && service.downtime.reaches(allowance) <= Some(clock)
-                {
-                    state = Some(ServiceState::Dead);
-                }
-            }
-            is_changed |= std::mem::replace(&mut service.state, state) != state;
         }
         is_changed
     }
 
-    fn get(&self, name: &str) -> Option<&ServiceClock> {
+    pub fn get(&self, name: &str) -> Option<&ServiceClock> {
         self.0.iter().find(|service| service.name == name)
+    }
+
+    pub fn is_dead(&self, name: &str) -> bool {
+        self.get(name).is_some_and(ServiceClock::is_dead)
     }
 
     fn dead(&self) -> impl Iterator<Item = &str> {
@@ -152,31 +234,83 @@ impl ServiceClocks {
             .map(|service| &*service.name)
     }
 
+    /// Returns whether services are dead, and the host's reflector, port or URL is not.
+    pub fn fail_without_probe(&self) -> bool {
+        self.dead().next().is_some() && !self.is_dead(ServiceFault::PROBE)
+    }
+
+    /// Returns whether each dead service has an incident of its own.
+    pub fn all_have_pages(&self) -> bool {
+        let mut services = self.0.iter();
+        services.all(|service| service.has_page || !service.is_dead())
+    }
+
+    pub fn have_restarted(&self) -> bool {
+        self.0.iter().any(|service| service.has_restarted)
+    }
+
     pub fn are_over(&self, clock: Clock, resolve_after: Duration) -> bool {
         self.0
             .iter()
             .all(|service| !service.downtime.counts_at(clock, resolve_after))
     }
 
-    /// Returns the kind and the service of the symptom that the dead services give their host.
-    pub fn symptom(&self) -> Option<(IncidentKind, Option<Arc<str>>)> {
-        let mut dead = self.dead();
-        Some(match (dead.next()?, dead.next()) {
-            (only, None) => (IncidentKind::Service, Some(only.into())),
-            _ => (IncidentKind::Zombie, None),
-        })
+    /// Returns the symptom that the dead services give their host.
+    pub fn symptom(&self) -> Option<Topic> {
+        Topic::of_services(self.dead())
     }
 
-    /// Returns the most advanced clock of a service that is owed a page, if that of the host would
-    /// be wrong: it has run for another service's page, or has missed announced restarts.
-    pub fn own_clock(&self) -> Option<Downtime> {
-        let differs = self
-            .0
-            .iter()
-            .any(|service| service.is_dead() && (service.is_announced || service.has_restarted));
-        let owed = self.0.iter().filter(|service| differs && service.is_owed());
-        owed.map(|service| service.downtime)
-            .min_by_key(|downtime| downtime.reaches(Duration::from_hours(24)))
+    /// Returns the symptom that the host would have without the services that have paged; `None`
+    /// if that is no other, or none.
+    pub fn new_symptom(&self) -> Option<Topic> {
+        let mut services = self.0.iter();
+        let has_paged = services.any(|service| service.is_dead() && service.is_announced);
+        Topic::of_services(
+            self.owed()
+                .take_while(|_| has_paged && self.fail_without_probe()),
+        )
+    }
+
+    /// Returns until when the agent may restart the services that are owed a page; `None` if one
+    /// of them has no such allowance.
+    pub fn restart_end(&self) -> Option<Clock> {
+        let owed = self.0.iter().filter(|service| service.is_owed());
+        owed.map(ServiceClock::restart_end).min()?
+    }
+
+    /// Returns the clock that counts for a host that answers: the most advanced one of a service
+    /// that is owed a page.
+    pub fn of_zombie(&self, host: &History) -> Downtime {
+        if self.0.iter().all(ServiceClock::is_probe) {
+            return host.downtime;
+        }
+        let owed = self.0.iter().filter(|service| service.is_owed());
+        let clocks = owed.map(|service| (service.restart_end().is_some(), service.total(host)));
+        let first = clocks.min_by_key(|(is_excused, total)| (*is_excused, total.rank()));
+        first.map_or(host.downtime, |(_, total)| total)
+    }
+
+    /// Returns the clock that counts for a silent host. Its silence adds to the downtime of each
+    /// service, which matters unless that service has paged.
+    pub fn of_silent_host(&self, host: &History) -> Downtime {
+        if self.0.iter().all(ServiceClock::is_probe) {
+            return host.downtime;
+        }
+        let counts = |service: &&ServiceClock| {
+            !service.has_page
+                && (service.is_dead() || service.state.is_none() && !service.has_restarted)
+        };
+        let clocks = self.0.iter().filter(counts).map(|service| {
+            if service.is_dead() {
+                service.total(host)
+            } else {
+                host.silence.plus(service.downtime.earlier())
+            }
+        });
+        let first = clocks.fold(host.silence, |one, other| {
+            std::cmp::min_by_key(one, other, Downtime::rank)
+        });
+        at_most(first, host)
     }
 
     /// Updates which services an incident of zombies covers. One that has been well for
@@ -192,7 +326,7 @@ impl ServiceClocks {
             named.dedup();
         } else {
             let is_new = |service: &ServiceClock| {
-                !service.downtime.is_repeated() && service.downtime.since() == Some(clock)
+                !service.downtime.is_repeated() && service.noticed == clock
             };
             if named.iter().any(|name| {
                 self.get(name)
@@ -205,25 +339,27 @@ impl ServiceClocks {
 
     pub fn forget_pages(&mut self) {
         for service in &mut self.0 {
-            service.is_announced = false;
+            (service.is_announced, service.has_page) = (false, false);
         }
     }
 
-    /// Notes the services that are covered by an incident that explains their host.
+    /// Notes which services an incident of their host has named, and which of them it explains.
     pub fn note_page(&mut self, open: &OpenIncident, host: TargetIndex) {
         let Some(member) = open.member(host) else {
             return;
         };
-        for service_clock in &mut self.0 {
-            service_clock.is_announced |=
-                match (&open.headline().service, open.services.get(&member.key)) {
-                    (Some(service), _) => *service == service_clock.name,
-                    (_, Some(named)) if member.well_since.is_none() => {
-                        service_clock.name == ServiceFault::PROBE
-                            || named.contains(&service_clock.name)
+        let named = open.services_of(member);
+        for service in &mut self.0 {
+            let is_named = named.contains(&service.name);
+            service.has_page |= is_named;
+            service.is_announced |= member.claim == Claim::Explains
+                && match &open.headline().service {
+                    Some(_) => is_named,
+                    None if !named.is_empty() && member.well_since.is_none() => {
+                        is_named || service.is_probe()
                     }
                     // The host is on its way up from something worse.
-                    _ => true,
+                    None => true,
                 };
         }
     }
@@ -231,16 +367,13 @@ impl ServiceClocks {
     /// Returns the status of the host in an incident that has `named` some services; `None` if a
     /// failing probe leaves that to the host's symptom.
     pub fn status(&self, named: &[String]) -> Option<Status> {
-        let has = |state| {
-            named.iter().any(|name| {
-                self.get(name)
-                    .is_some_and(|service| service.state == Some(state))
-            })
+        let has = |test: fn(&ServiceClock) -> bool| {
+            named.iter().any(|name| self.get(name).is_some_and(test))
         };
         let mut all = named.iter().map(String::as_str).chain(self.dead());
-        if has(ServiceState::Dead) {
+        if has(ServiceClock::is_dead) {
             Some(Status::Failing)
-        } else if has(ServiceState::KnownDead) {
+        } else if has(ServiceClock::is_known_dead) {
             Some(Status::Withdrawn)
         } else {
             all.all(|name| name != ServiceFault::PROBE)

@@ -42,6 +42,15 @@ impl Topic {
         Some(Self { kind, service })
     }
 
+    /// Returns the symptom of a host on which these services are dead.
+    pub fn of_services<'a>(mut dead: impl Iterator<Item = &'a str>) -> Option<Self> {
+        let (kind, service) = match (dead.next()?, dead.next()) {
+            (only, None) => (IncidentKind::Service, Some(only.into())),
+            _ => (IncidentKind::Zombie, None),
+        };
+        Some(Self { kind, service })
+    }
+
     /// Returns whether an incident is about hosts with this symptom.
     pub fn matches(&self, headline: &Headline) -> bool {
         headline.kind == self.kind

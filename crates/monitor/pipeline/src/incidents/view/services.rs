@@ -15,6 +15,10 @@ use super::LiveView;
 /// How long a dead service waits for others of its host that are overdue, so that one page names all.
 const SIBLING_WAIT: Duration = Duration::from_secs(5);
 
+/// The allowance of a restart that only other monitors have heard announced. Their verdict
+/// usually ends it earlier.
+const UNKNOWN_RESTART_TIME: Duration = Duration::from_hours(24);
+
 impl LiveView<'_> {
     fn services(&self, host: TargetIndex) -> impl Iterator<Item = (Verdict, &Service)> {
         let services = self.overview.fleet.services_of(host);
@@ -148,21 +152,47 @@ impl LiveView<'_> {
                     && is_refused())
     }
 
+    /// Returns whether a host is a zombie only by the verdict of the last run, although the services
+    /// that caused it have recovered since. Its first ping will tell whether anything else fails.
+    pub(super) fn has_outdated_verdict(&self, host: TargetIndex) -> bool {
+        let verdict = self.overview.verdict(host);
+        verdict.state() == State::Zombie
+            && self.age(verdict) == self.uptime
+            && self.live.shared.get().is_none()
+            && verdict.bare_cause().dead_service().is_some()
+            && self.services(host).next().is_some()
+            && self.dead_services(host).next().is_none()
+            && (self.overview.reading(host))
+                .is_some_and(|reading| reading.opinion() != State::Zombie)
+    }
+
     pub(super) fn faults_of(&self, host: TargetIndex) -> Vec<ServiceFault> {
-        let faults = self.services(host).filter_map(|(verdict, service)| {
-            let state = match verdict.state() {
-                State::Dead | State::Unknown if self.is_excused(service) => ServiceState::KnownDead,
-                State::Dead => ServiceState::Dead,
-                _ => ServiceState::Restarting(self.announced(verdict, service)?),
+        let services = self.overview.fleet.services_of(host);
+        let faults = services.filter_map(|(number, service)| {
+            let verdict = self.overview.service_verdict(number);
+            let state = match (verdict.state(), self.announced(verdict, service)) {
+                (State::Dead | State::Unknown, _) if self.is_excused(service) => {
+                    ServiceState::KnownDead
+                }
+                (State::Dead, _) => ServiceState::Dead,
+                (_, time)
+                    if self.overview.failed_restart(number).is_some()
+                        && !self.is_excused(service) =>
+                {
+                    ServiceState::FailedRestarting(time.unwrap_or(UNKNOWN_RESTART_TIME))
+                }
+                (_, time) => ServiceState::Restarting(time?),
             };
             Some(ServiceFault {
                 name: service.name.clone(),
                 state,
+                since: (state == ServiceState::Dead).then(|| self.since(verdict)),
             })
         });
         let probe = self.probe_fails(host).then(|| ServiceFault {
             name: ServiceFault::PROBE.into(),
             state: ServiceState::Dead,
+            since: None,
         });
         faults.chain(probe).collect()
     }

@@ -1,0 +1,88 @@
+//! The hosts of one failure domain, counted by their standing.
+
+use crate::tracker::{due::standing::Standing, thresholds::MANY_HOSTS};
+
+/// Rule 3, without the minimum of hosts. `size` leaves out announced and excused hosts.
+pub const fn is_emergency(unannounced: u32, size: u32) -> bool {
+    2 * unannounced >= size || unannounced >= MANY_HOSTS && 10 * unannounced >= size
+}
+
+/// How a host counts, as a whole or for one of its services.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Entry {
+    pub standing: Standing,
+    /// Whether the host answers, and owes its standing to dead services.
+    pub is_by_service: bool,
+}
+
+impl Entry {
+    pub const UP: Self = Self::of_host(Standing::Up);
+
+    pub const fn of_host(standing: Standing) -> Self {
+        Self {
+            standing,
+            is_by_service: false,
+        }
+    }
+}
+
+type ByStanding = [u32; Standing::Maintenance as usize + 1];
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Tally {
+    by_host: ByStanding,
+    by_service: ByStanding,
+}
+
+fn sum(counts: &ByStanding, standings: &[Standing]) -> u32 {
+    let counts = standings.iter().map(|&standing| counts[standing as usize]);
+    counts.sum()
+}
+
+impl Tally {
+    pub const fn of(&mut self, entry: Entry) -> &mut u32 {
+        if entry.is_by_service {
+            &mut self.by_service[entry.standing as usize]
+        } else {
+            &mut self.by_host[entry.standing as usize]
+        }
+    }
+
+    pub fn count(&self, standings: &[Standing]) -> u32 {
+        sum(&self.by_host, standings) + self.count_by_service(standings)
+    }
+
+    pub fn count_by_service(&self, standings: &[Standing]) -> u32 {
+        sum(&self.by_service, standings)
+    }
+
+    /// Returns how many hosts answer, but have dead services.
+    pub fn zombies(&self) -> u32 {
+        self.by_service.iter().sum()
+    }
+
+    pub fn listed(&self) -> u32 {
+        self.by_host.iter().sum::<u32>() + self.zombies()
+    }
+
+    /// Returns the tally that counts for a death, in which dead services are ignored.
+    pub fn without_services(&self) -> Self {
+        let mut by_host = self.by_host;
+        by_host[Standing::Up as usize] += self.zombies();
+        Self {
+            by_host,
+            ..Self::default()
+        }
+    }
+
+    /// Returns the unannounced and the healthy hosts for rule 3. The hosts with the `other`
+    /// standings count as unannounced too.
+    pub fn split(&self, other: &[Standing]) -> (u32, u32) {
+        let healthy = [Standing::Up, Standing::Gathering].into_iter();
+        let healthy = healthy.filter(|standing| !other.contains(standing));
+        (
+            self.count(&[Standing::Unannounced]) + self.count(other),
+            healthy.map(|standing| self.count(&[standing])).sum(),
+        )
+    }
+}
