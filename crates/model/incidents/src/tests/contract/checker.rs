@@ -29,6 +29,13 @@ pub struct Host {
     pub owner: Option<String>,
 }
 
+impl Host {
+    /// Returns whether it is alive, but its service is dead. That counts for no other failure.
+    fn lacks_service(&self) -> bool {
+        self.outage == Some("service") && !self.is_in_maintenance
+    }
+}
+
 /// The first notification of an alert.
 #[derive(Clone, Debug)]
 pub struct Page {
@@ -133,6 +140,9 @@ impl Checker {
             let is_announced = debt.alerts.keys().any(|id| firing[id].reaches(host));
             let is_owed = debt.out > 0 && !is_announced && debt.boot <= Some(now);
             debt.owed = if is_owed { debt.owed + 1 } else { 0 };
+            if host.lacks_service() && is_announced {
+                debt.downtime = 0;
+            }
             let is_in_backoff =
                 self.domains[&host.domains[0]].is_in_backoff[usize::from(host.is_critical)];
             let wait = host.incident_after + u64::from(is_in_backoff) * host.incident_backoff;
@@ -251,7 +261,8 @@ impl Checker {
             }
             let is_within =
                 host.is_listed && !host.is_in_maintenance && page.has_in_shared_scope(host);
-            dead += usize::from(is_within && debt.out > 0);
+            let counts = page.kind == "service" || !host.lacks_service();
+            dead += usize::from(is_within && debt.out > 0 && counts);
             if now == page.time && page.hosts.contains(&number) {
                 debt.alerts.insert(id.to_owned(), true);
                 debt.last_bad = now;
@@ -332,12 +343,14 @@ impl Checker {
                 + count(number, &|_, debt| {
                     debt.owed > 5 && (debt.has_answered || booted > 0)
                 });
+            let is_of_deaths =
+                count(number, &|host, debt| host.lacks_service() && debt.owed > 5) == 0;
             let size = owed
                 + count(number, &|host, debt| {
                     host.is_listed
                         && !host.is_in_maintenance
                         && debt.owed <= 5
-                        && (debt.out == 0 || debt.owed > 0)
+                        && (debt.out == 0 || debt.owed > 0 || is_of_deaths && host.lacks_service())
                 });
             let is_emergency = owed >= if number == first[0] { 2 } else { 3 }
                 && (2 * owed >= size || owed >= 100 && 10 * owed >= size);
@@ -361,7 +374,10 @@ impl Checker {
                     "rule 3: {owed} of {size} hosts of domain {number} are unannounced: {in_domain:?}"
                 ));
             }
-            if count(number, &|host, _| host.is_up && !host.is_in_maintenance) > 0 {
+            let works = |host: &Host, debt: &Debt| {
+                host.is_up && !host.is_in_maintenance || host.lacks_service() && debt.owed == 0
+            };
+            if count(number, &works) > 0 {
                 (domain.none_up, domain.last_up) = (Some(0).filter(|_| number == first[0]), now);
             } else if has_paged_since(number, domain.last_up) {
                 domain.none_up = domain.none_up.map(|time| time.min(300));

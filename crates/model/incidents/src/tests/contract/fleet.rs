@@ -3,8 +3,8 @@
 
 use std::{collections::HashMap, net::Ipv4Addr, sync::Arc, time::Duration};
 
-use heartprobe_fleet::{Class, Fleet, Group, LabelSets, Name, Origin, Target, TargetId};
-use heartprobe_verdicts::cause::Cause;
+use heartprobe_fleet::{Class, Fleet, Group, LabelSets, Name, Origin, Service, Target, TargetId};
+use heartprobe_verdicts::{cause::Cause, session::SessionPolicy};
 use probe_common::index::{ClassIndex, TargetIndex};
 use rand::{RngExt as _, rngs::SmallRng, seq::IndexedRandom as _};
 
@@ -245,6 +245,13 @@ impl RandomFleet {
             }));
         }
         fleet.labels = sets.into_sets();
+        let policy = SessionPolicy {
+            timeout: 0,
+            interval: 0,
+            critical_after: 2,
+        };
+        let app = |(host, _)| Some(Service::new(host, "app".into(), [1, 2], policy));
+        fleet.services = fleet.iter().map(app).collect();
         self.domains = Arc::new(Domains::new(&fleet.into(), |_| None));
     }
 
