@@ -162,7 +162,10 @@ impl Comparison {
             let mut steps = (1..).zip(record.drained.windows(2));
             steps.any(|(time, pair)| pair[0] != pair[1] && is_near(time))
         };
+        // A drain takes a whole host out, so the page for its death mentions a drain that holds.
+        let is_still_drained = has(self.lasting.fault.services(), POSTGRES) && one.kind == "down";
         let same_drains = self.alone.settings.balancer
+            || is_still_drained
             || one.drained() == other.drained()
             || records.into_iter().any(drain_races);
         same_restarts && same_drains
