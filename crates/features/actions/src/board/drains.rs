@@ -44,18 +44,21 @@ pub(super) fn without_ended(
     (current.map(|(_, record)| &**record).collect(), ends)
 }
 
-/// Returns the highest number of hosts that were drained at one time.
+/// Returns the highest number of hosts that were drained at one time, and at least 1.
 pub(super) fn peak(records: &[Arc<ActionRecord>]) -> usize {
-    let (mut drained, mut peak) = (HashMap::<&TargetId, HashSet<_>>::new(), 0);
-    for record in (records.iter()).filter(|record| record.method == ActionMethod::Drain) {
-        let drains = drained.entry(&record.target).or_default();
-        if record.step == ActionStep::Started {
-            drains.insert(key(record));
-        } else if record.step == ActionStep::Ended {
-            drains.remove(&key(record));
-        }
-        if drains.is_empty() {
-            drained.remove(&record.target);
+    let (mut drained, mut peak) = (HashMap::<&TargetId, HashSet<_>>::new(), 1);
+    // A host gets a slot at the instant at which another leaves it, and their records have any order.
+    for instant in records.chunk_by(|one, next| one.time == next.time) {
+        for record in (instant.iter()).filter(|record| record.method == ActionMethod::Drain) {
+            let drains = drained.entry(&record.target).or_default();
+            if record.step == ActionStep::Started {
+                drains.insert(key(record));
+            } else if record.step == ActionStep::Ended {
+                drains.remove(&key(record));
+            }
+            if drains.is_empty() {
+                drained.remove(&record.target);
+            }
         }
         peak = peak.max(drained.len());
     }

@@ -4,6 +4,7 @@ use super::{
     DELIVERY, DETECTION, MINUTE, Promise, Violation,
     alerts::Alert,
     claims::{ALL_SERVICES, Reason, Restarter},
+    service_rules::MAX_DRAINED,
     truth::{Facts, Truth, before},
 };
 use crate::{
@@ -219,7 +220,11 @@ impl<'a> Details<'a> {
             // A closing message looks back, and the files do not show the shortest drains.
             by_host | by_service
         };
-        let most = (alert.hosts & drained).count_ones();
+        let mut most = (alert.hosts & drained).count_ones();
+        // Only a window, another rule or another monitor can add to `at_most`.
+        if !settings.balancer && settings.monitors == 1 && truth.blurred(0..=self.now) == 0 {
+            most = most.min(MAX_DRAINED);
+        }
         if claimed > most {
             return Some(format!(
                 "calls {claimed} hosts drained, but {most} are for it"

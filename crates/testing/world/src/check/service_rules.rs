@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// 34 % of the databases.
-const MAX_DRAINED: u32 = 4;
+pub const MAX_DRAINED: u32 = 4;
 /// A file is written at most every two seconds, and an announced restart begins with three beats.
 const DEADLINE: Seconds = DETECTION + 15;
 /// The `for` of the rule `revive`.
