@@ -67,9 +67,13 @@ impl NotedService {
             .row(live.observed.table.rows(), service)
             .newest_beat();
         let restart = sessions.details(service).restart;
+        // The agent repeats its announcement, so the last beat is later than the failure.
+        let verdict = live.published.service_verdicts.get(service);
+        let announced = (verdict.state() == State::Critical).then(|| verdict.since());
+        let failed = announced.map_or(Moment(beat.at), |since| since.min(Moment(beat.at)));
         restart.is_announced_by(beat.seq)
             && !restart.is_announced_by_other(now)
-            && now.since(Moment(beat.at)) >= self.policy.limits(beat.session).timeout
+            && now.since(failed) >= self.policy.limits(beat.session).timeout
     }
 }
 
