@@ -1,4 +1,4 @@
-//! Stage 3: who must be announced now, and by which rule? `docs/incidents.md` numbers the rules.
+//! Stage 3: who must be announced now, and by which of the rules in `docs/reference/incidents.md`?
 //!
 //! [`Due`] keeps the hosts that are [`waiting`] for an incident, their [`deadlines`], the
 //! [`census`] of their [`standing`], and the clocks of the [`groups`]. The functions in [`rules`],
