@@ -151,3 +151,38 @@ fn repeated_note_of_a_restart_is_queued_once() {
         [RestartPhase::Started, RestartPhase::Failed].map(|step| ("app", 7, step))
     );
 }
+
+#[test]
+fn only_a_restart_that_the_failing_agent_announced_is_a_failure() {
+    const SECOND: u64 = 1_000_000_000;
+    let is_failure = |is_same_agent: bool, is_planned: bool, seconds: u64| {
+        let mut noted = Noted::new();
+        let (beat, live) = (noted.tick(), noted.publisher.live.clone());
+        let sessions = &live.observed.sessions;
+        (sessions.row(live.observed.table.rows(), APP)).open_session(&beat, noted.now.0);
+        let mut details = sessions.details(APP);
+        details
+            .edit()
+            .restart
+            .announce(150_000, beat.seq, noted.now);
+        if is_planned {
+            details
+                .edit()
+                .restart
+                .announce_for_other(600_000, noted.now);
+        }
+        sessions.remember(APP, beat.epoch + u32::from(!is_same_agent), &details);
+        sessions.set_state(APP, State::Critical);
+        noted.judge(Some(APP), State::Critical, Cause::RestartAnnounced);
+        noted.fail("a");
+        (noted.publisher.notes).review_all(&live, noted.now + seconds * SECOND);
+        live.overview().failed_restart(APP).is_some()
+    };
+    assert!(is_failure(true, false, 15));
+    assert!(
+        !is_failure(true, false, 10),
+        "its session has not timed out"
+    );
+    assert!(!is_failure(false, false, 15), "it starts after a reboot");
+    assert!(!is_failure(true, true, 15), "an operator has stopped it");
+}
