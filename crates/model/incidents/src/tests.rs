@@ -15,6 +15,7 @@ mod routine;
 mod rules;
 mod scenarios;
 mod scopes;
+mod services;
 mod spreading;
 mod stages;
 mod steady_loss;

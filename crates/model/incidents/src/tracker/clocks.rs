@@ -158,7 +158,8 @@ impl Clocks {
         let state = self.all.get_or_insert_with(host, || {
             HostState::new(HostCondition::Well, History::default()).into()
         });
-        let was_announced = state.lacks_only_services() && state.has_only_paged_services();
+        let had_only_paged_services =
+            state.lacks_only_services() && state.has_only_paged_services();
         let mut is_changed =
             (state.services).update(faults.as_deref(), &state.history, step, clock);
         if let Some(symptom) = state.hidden_symptom(&condition, step.time) {
@@ -178,7 +179,7 @@ impl Clocks {
             return false;
         }
 
-        if was_announced {
+        if had_only_paged_services {
             // Whatever follows is dated by itself.
             (state.symptom, state.failed) = (None, None);
         }

@@ -42,7 +42,7 @@ use self::{
 use super::{
     clocks::{host::HostState, known::KnownHosts},
     inventory::change::FleetChange,
-    values::{Claim, Clock, Decision, Role, Step, Times, Topic, group_of},
+    values::{Claim, Clock, Decision, OpenIncident, Role, Step, Times, Topic, group_of},
 };
 use crate::{Headline, HostCondition, IncidentScope, Pattern, Rule};
 
@@ -200,13 +200,13 @@ impl Due {
         let standing = match self.census.entry(host) {
             // The page of a service says nothing about what else has happened to its host.
             entry if entry.is_by_service && entry.standing == Standing::Announced => {
-                self.note_death(known, host, clock);
+                self.prolong_backoff(known, host, clock);
                 Standing::Up
             }
             entry => entry.standing,
         };
         match standing {
-            Standing::Gathering | Standing::Announced => self.note_death(known, host, clock),
+            Standing::Gathering | Standing::Announced => self.prolong_backoff(known, host, clock),
             // On its way up, a host may pass through a time without a verdict.
             Standing::Up | Standing::Pending
                 if before == Standing::Unannounced
@@ -222,7 +222,7 @@ impl Due {
     }
 
     /// Prolongs the backoff that a failed host belongs to.
-    fn note_death(&mut self, known: KnownHosts<'_>, host: TargetIndex, clock: Clock) {
+    fn prolong_backoff(&mut self, known: KnownHosts<'_>, host: TargetIndex, clock: Clock) {
         let state = known.clocks.get(host);
         let state = state.filter(|state| !state.history.is_new());
         if let Some(death) = state.and_then(|state| state.downtime().since()) {
@@ -362,10 +362,11 @@ impl Due {
     pub fn note_page(
         &mut self,
         known: KnownHosts<'_>,
-        headline: &Headline,
+        open: &OpenIncident,
         hosts: &[TargetIndex],
         opened: Clock,
     ) {
+        let headline = open.headline();
         if !headline.kind.is_outage() || headline.pattern != Pattern::Outage {
             return;
         }
@@ -387,8 +388,14 @@ impl Due {
             self.deadlines.note_page((group, &audience), opened);
         }
         if headline.rule == Rule::Half {
-            self.zones
-                .note_emergency(&self.census, hosts, &audience, opened);
+            let first = hosts.first().and_then(|&host| open.member(host));
+            let service = first.and_then(|member| open.services_of(member).first());
+            self.zones.note_emergency(
+                &self.census,
+                (hosts, service.map(String::as_str)),
+                &audience,
+                opened,
+            );
         }
     }
 

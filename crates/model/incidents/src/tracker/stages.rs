@@ -409,8 +409,8 @@ impl Stages {
         self.inventory.note_paged(decision, clock);
         self.count_removed(&[]);
         let known = KnownHosts::new(&self.inventory, &self.clocks);
-        let headline = self.ledger.open[at].headline();
-        self.due.note_page(known, headline, &decision.hosts, opened);
+        self.due
+            .note_page(known, &self.ledger.open[at], &decision.hosts, opened);
     }
 
     /// Moves hosts into an incident, and tells the earlier stages.

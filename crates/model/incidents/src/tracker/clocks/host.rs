@@ -175,6 +175,18 @@ impl HostState {
             HostCondition::Symptom(symptom) => Some(symptom),
             _ => None,
         };
+        let dated = symptom.map(|symptom| {
+            let began = self
+                .services
+                .restart_began()
+                .filter(|_| symptom.kind.is_of_services());
+            let age = began.map(|began| clock.saturating_sub(began).as_millis() as u64);
+            Symptom {
+                since: age.map_or(symptom.since, |age| step.time.saturating_sub(age)),
+                ..symptom.clone()
+            }
+        });
+        let symptom = dated.as_ref();
         let is_same = |last: &Symptom| {
             symptom.is_some_and(|current| {
                 (last.kind, &last.service) == (current.kind, &current.service)
@@ -240,6 +252,13 @@ impl HostState {
             }
             HostCondition::Symptom(symptom)
                 if symptom.kind.is_silence() || symptom.kind == IncidentKind::Zombie =>
+            {
+                return None;
+            }
+            // Its name is shared by all hosts, which makes topics cheap to compare.
+            HostCondition::Symptom(symptom)
+                if symptom.kind == IncidentKind::Service
+                    && self.services.dead().eq(symptom.service.as_deref()) =>
             {
                 return None;
             }

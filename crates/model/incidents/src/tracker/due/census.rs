@@ -78,26 +78,11 @@ impl FailureDomain {
 
     /// Rule 3 for deaths, if the hosts with these standings count as unannounced too.
     pub fn is_emergency_with(&self, others: &[Standing]) -> bool {
-        self.is_half(self.tally.without_services().split(others))
+        let (failed, healthy) = self.tally.without_services().split(others);
+        self.is_half(failed + self.removed, healthy)
     }
 
-    /// The same for a service. Dead hosts count, but are no emergency of the service by themselves.
-    fn is_emergency_of(&self, service: &ServiceDomain, others: &[Standing]) -> bool {
-        let tally = &service.tally;
-        if tally.count_by_service(&[Standing::Unannounced]) + tally.count_by_service(others) == 0 {
-            return false;
-        }
-        let (failed, mut healthy) = tally.split(others);
-        // A group within a rack is no failure domain, or a deploy in rack order would page.
-        if self.is_part && service.group.is_some() {
-            let (_, alive) = self.tally.without_services().split(others);
-            healthy = healthy.max(alive.saturating_sub(tally.zombies()));
-        }
-        self.is_half((failed, healthy))
-    }
-
-    fn is_half(&self, (failed, healthy): (u32, u32)) -> bool {
-        let failed = failed + self.removed;
+    fn is_half(&self, failed: u32, healthy: u32) -> bool {
         failed >= self.min_hosts() && is_emergency(failed, failed + healthy)
     }
 }
@@ -358,9 +343,35 @@ impl Census {
         others: &[Standing],
     ) -> impl Iterator<Item = &ServiceDomain> {
         let counted = &self[domain];
-        let services = self.services.iter().filter(|_| counted.tally.zombies() > 0);
+        let services = self
+            .services
+            .iter()
+            .filter(|_| counted.tally.with_dead_services() > 0);
         let services = services.flat_map(move |services| services.in_domain(domain));
-        services.filter(move |service| counted.is_emergency_of(service, others))
+        services.filter(move |service| self.is_emergency_of(counted, service, others))
+    }
+
+    /// Rule 3 for a service. Dead hosts count, but are no emergency of the service by themselves.
+    fn is_emergency_of(
+        &self,
+        domain: &FailureDomain,
+        service: &ServiceDomain,
+        others: &[Standing],
+    ) -> bool {
+        let tally = &service.tally;
+        if tally.count_by_service(&[Standing::Unannounced]) + tally.count_by_service(others) == 0 {
+            return false;
+        }
+        let (failed, mut healthy) = tally.split(others);
+        // A group within a rack is no failure domain, or a deploy in rack order would page.
+        if domain.is_part && service.groups.len() == 1 {
+            let (_, alive) = domain.tally.without_services().split(others);
+            healthy = healthy.max(alive.saturating_sub(tally.with_dead_services()));
+        }
+        // A removed host is taken to have had the services of its group.
+        let groups = service.groups.iter().take_while(|_| domain.removed > 0);
+        let removed: u32 = groups.map(|&group| self[group].removed).sum();
+        domain.is_half(failed + removed.min(domain.removed), healthy)
     }
 
     /// Returns whether rule 3 applies to a domain, for its deaths or for a service.

@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     census::{Census, DomainIndex},
+    departures,
     elastic::ElasticGroups,
     headcount::{self, Headcount},
     standing::Standing,
@@ -40,6 +41,9 @@ pub struct GroupMemory {
     pub removed: Clock,
     /// Whether hosts without an excuse were removed since the group last had enough.
     pub has_lost_hosts: bool,
+    /// Whether a service worked only on those hosts.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_lost_service: bool,
 }
 
 #[derive(Debug)]
@@ -177,8 +181,11 @@ impl Groups {
         let (mut up, is_elastic) = (counts.count(&[Up]), group.min_up.is_some());
         // Services that have paged do not run the group's clock, or they would hide or hasten its
         // next failure. But their hosts are no replacement for those that the group has lost.
-        let has_lost_hosts = (self.memories.get(name)).is_some_and(|memory| memory.has_lost_hosts);
-        if !(is_elastic || has_lost_hosts && self.is_short(name)) {
+        let (has_lost_hosts, has_lost_service) = (self.memories.get(name))
+            .map_or((false, false), |memory| {
+                (memory.has_lost_hosts, memory.has_lost_service)
+            });
+        if !(is_elastic || has_lost_service || has_lost_hosts && self.is_short(name)) {
             up += counts.tally.count_by_service(&[Announced]);
         }
         let labels = if up < needed {
@@ -200,7 +207,7 @@ impl Groups {
         let working = up + hosts.silent;
         if working >= needed || name == AUTO_GROUP && counts.listed() == 0 {
             if let Some(memory) = memory {
-                memory.has_lost_hosts = false;
+                (memory.has_lost_hosts, memory.has_lost_service) = (false, false);
             }
             time.end(clock);
             return None;
@@ -345,6 +352,12 @@ impl Groups {
                 census.standing(host),
                 Standing::Maintenance | Standing::Stale
             );
+        }
+        for group in departures::groups_that_lose_a_service(known, census, removed) {
+            self.memories
+                .entry(group.to_owned())
+                .or_default()
+                .has_lost_service = true;
         }
     }
 }

@@ -88,22 +88,18 @@ pub fn none_up(facts: &Facts<'_>) -> Vec<DueDomain> {
 
 /// The last living host of several pages at once, and so does the last one with a service.
 pub fn last_hosts(facts: &Facts<'_>) -> Vec<DueDomain> {
-    let with_removed = LazyCell::new(|| {
-        let announced = facts
-            .inventory
-            .records
-            .0
-            .values()
-            .filter(|record| record.is_announced);
-        announced.map(|record| record.group).collect::<HashSet<_>>()
-    });
-    let had_several = |tally: &Tally, key| tally.listed() > 1 || with_removed.contains(&key);
+    let with_removed = LazyCell::new(|| removed_after_page(facts));
+    let had_several = |tally: &Tally, group, service: Option<&str>| {
+        tally.listed() > 1
+            || with_removed.contains(&(group, None))
+            || with_removed.contains(&(group, service.map(str::to_owned)))
+    };
     let is_last = |shortage: &&Shortage| {
         let tally = &facts.census[shortage.domain].tally;
         !shortage.hosts.is_unsure
-            && tally.zombies() + tally.count(&[Standing::Gathering]) == 0
+            && tally.with_dead_services() + tally.count(&[Standing::Gathering]) == 0
             && tally.count(&[Standing::Unannounced]) == 1
-            && had_several(tally, shortage.key)
+            && had_several(tally, shortage.key, None)
     };
     let mut groups: Vec<_> = facts.groups.unannounced().filter(is_last).collect();
     groups.sort_by_key(|shortage| &shortage.group.name);
@@ -112,10 +108,31 @@ pub fn last_hosts(facts: &Facts<'_>) -> Vec<DueDomain> {
     due
 }
 
+/// Returns the groups from which announced hosts were removed, with each service for which they
+/// had paged, or with `None` if they were down as a whole.
+fn removed_after_page(facts: &Facts<'_>) -> HashSet<(u64, Option<String>)> {
+    let mut found = HashSet::default();
+    for record in facts
+        .inventory
+        .records
+        .0
+        .values()
+        .filter(|record| record.is_announced)
+    {
+        if record.history.silence.since().is_none() && record.services.fail_without_probe() {
+            let dead = record.services.dead();
+            found.extend(dead.map(|service| (record.group, Some(service.to_owned()))));
+        } else {
+            found.insert((record.group, None));
+        }
+    }
+    found
+}
+
 /// Returns by group the hosts whose failure has left a service without a working host.
 fn last_with_service(
     facts: &Facts<'_>,
-    had_several: impl Fn(&Tally, u64) -> bool,
+    had_several: impl Fn(&Tally, u64, Option<&str>) -> bool,
 ) -> Vec<DueDomain> {
     let (census, mut groups) = (facts.census, BTreeMap::<_, Vec<_>>::new());
     let Some(services) = census.services() else {
@@ -125,7 +142,11 @@ fn last_with_service(
         let is_last = services.of_host(facts.fleet, host).any(|(entry, counted)| {
             entry.standing == Standing::Unannounced
                 && counted.tally.count(&[Standing::Up, Standing::Gathering]) == 0
-                && had_several(&counted.tally, Group::key(group_of(facts.fleet, host)))
+                && had_several(
+                    &counted.tally,
+                    Group::key(group_of(facts.fleet, host)),
+                    Some(&counted.service),
+                )
         });
         if let Some(group) = census.group_of(host).filter(|_| is_last) {
             groups.entry(group).or_default().push(host);

@@ -168,10 +168,14 @@ impl Waiting {
         self.hosts.get(&host)
     }
 
-    /// Returns whether a host waits with the verdict that it is out of service.
+    /// Returns whether a host waits with the verdict that it is out of service, and may page.
     pub fn has_outage(&self) -> bool {
         let mut candidates = self.hosts.values();
-        candidates.any(|candidate| candidate.since.is_some() && candidate.topic.kind.is_outage())
+        candidates.any(|candidate| {
+            candidate.since.is_some()
+                && candidate.topic.kind.is_outage()
+                && candidate.need != Need::Elastic
+        })
     }
 
     pub fn is_at(&self, host: TargetIndex, phase: Phase) -> bool {

@@ -17,10 +17,19 @@ use crate::{
     },
 };
 
+/// A zone that has recently paged by rule 3.
+#[derive(Debug)]
+struct FallenZone {
+    scope: IncidentScope,
+    /// A service that the page has named; `None` if it was for deaths.
+    service: Option<String>,
+    audience: Audience,
+    paged: Clock,
+}
+
 #[derive(Debug, Default)]
 pub struct Zones {
-    /// The zones that have recently paged by rule 3.
-    fallen: Vec<(IncidentScope, Audience, Clock)>,
+    fallen: Vec<FallenZone>,
 }
 
 impl Zones {
@@ -28,7 +37,7 @@ impl Zones {
     pub fn note_emergency(
         &mut self,
         census: &Census,
-        hosts: &[TargetIndex],
+        (hosts, service): (&[TargetIndex], Option<&str>),
         audience: &Audience,
         at: Clock,
     ) {
@@ -36,11 +45,19 @@ impl Zones {
         for &domain in hosts.iter().flat_map(|&host| census.domains_of(host)) {
             *counts.entry(domain).or_default() += 1;
         }
-        self.fallen.retain(|(.., paged)| at < *paged + MEMORY);
+        self.fallen.retain(|zone| at < zone.paged + MEMORY);
         for (domain, count) in counts {
             let zone = &census[domain];
-            if zone.wider.is_some() && count >= zone.min_hosts() && 2 * count >= zone.listed() {
-                self.fallen.push((zone.scope(), audience.clone(), at));
+            if zone.wider.is_some()
+                && count >= zone.min_hosts()
+                && 2 * count >= census.tally(domain, service).listed()
+            {
+                self.fallen.push(FallenZone {
+                    scope: zone.scope(),
+                    service: service.map(str::to_owned),
+                    audience: audience.clone(),
+                    paged: at,
+                });
             }
         }
     }
@@ -48,19 +65,17 @@ impl Zones {
     /// Returns the zones in which three narrower zones have paged by rule 3 and are still down.
     pub fn spreading(&self, census: &Census, clock: Clock) -> Vec<(DomainIndex, Audience)> {
         let mut parts: HashMap<_, Vec<_>> = HashMap::default();
-        for (scope, audience, paged) in &self.fallen {
-            if let Some(number) = census.find(scope)
-                && let zone = &census[number]
-                && let Some(wider) = zone.wider
-                && clock < *paged + MEMORY
-                && let by_service = zone.tally.count_by_service(&[Standing::Announced])
-                && let ignored = if audience.service.is_some() {
-                    0
-                } else {
-                    by_service
-                }
-                && 2 * (zone.count(&[Standing::Announced]) - ignored) >= zone.listed()
+        for zone in self
+            .fallen
+            .iter()
+            .filter(|zone| clock < zone.paged + MEMORY)
+        {
+            if let Some(number) = census.find(&zone.scope)
+                && let Some(wider) = census[number].wider
+                && let tally = census.tally(number, zone.service.as_deref())
+                && 2 * tally.count(&[Standing::Announced]) >= tally.listed()
             {
+                let audience = &zone.audience;
                 let key = (
                     wider,
                     audience.severity as u8,
@@ -80,7 +95,7 @@ impl Zones {
 
     /// Returns the next time after `clock` at which a rule changes without a change of a host.
     pub fn next_timer(&self, clock: Clock) -> Option<Clock> {
-        let zones = self.fallen.iter().map(|(.., paged)| *paged + MEMORY);
+        let zones = self.fallen.iter().map(|zone| zone.paged + MEMORY);
         zones.filter(|&due| due > clock).min()
     }
 }

@@ -51,10 +51,20 @@ pub fn find(
     if topic.kind.is_outage() {
         // A host on which only other services are dead is evidence against its scope.
         let services = facts.failed_services(topic, bad);
-        explained.retain(|&host| {
-            !census.entry(host).is_by_service
-                || (facts.clocks.get(host)).is_some_and(|state| state.is_out_for(&services))
-        });
+        let fleet = census.find(&IncidentScope::Fleet);
+        let is_only_failure = |name| {
+            fleet.is_some_and(|fleet| {
+                let all = census[fleet].tally.with_dead_services();
+                census.tally(fleet, Some(name)).with_dead_services() == all
+            })
+        };
+        if !services.iter().copied().any(is_only_failure) {
+            explained.retain(|&host| {
+                !census.entry(host).is_by_service
+                    || !services.is_empty()
+                        && (facts.clocks.get(host)).is_some_and(|state| state.is_out_for(&services))
+            });
+        }
     } else {
         let as_bad = facts.open.iter();
         let as_bad = as_bad.filter(|open| open.headline().kind <= topic.kind);

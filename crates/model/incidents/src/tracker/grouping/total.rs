@@ -23,11 +23,11 @@ pub fn add(facts: &Facts<'_>, draft: &mut Headline, part: &Decision, whole: &Dec
     let (census, domains) = (facts.census, facts.domains());
     let is_in_scope = domains.scope_filter(&part.scope);
     let others = facts.clocks.iter().filter(|&(host, state)| {
-        (state.is_out_for(&services)
-            || census.entry(host) == Entry::of_host(Standing::Announced)
-            || has(&whole.hosts, host))
-            && is_in_scope(host)
+        is_in_scope(host)
             && !has(&part.hosts, host)
+            && (state.is_out_for(&services)
+                || census.entry(host) == Entry::of_host(Standing::Announced)
+                || has(&whole.hosts, host))
     });
     let removed = (whole.removed.len() - part.removed.len()) as u32;
     draft.down = draft.count + removed + others.count() as u32;

@@ -141,7 +141,6 @@ pub fn note_crash_loop(step: &Step<'_>, open: &mut OpenIncident, members: &[Targ
     if headline.kind == IncidentKind::Flapping {
         note_flap_outages(step, open, &hosts);
     }
-    let headline = open.headline();
     let loops = hosts.iter().filter_map(|&host| {
         let crashes = step.view.crash_loop(host)?;
         // Another service may still count as flapping long after it was mended.

@@ -167,11 +167,15 @@ pub fn claims(
             } else if claim == Claim::StillDown {
                 claims.entry(host).or_insert((claim, Pattern::Outage));
             }
-            leaving.extend(claim.is_leaving().then_some((host, at)));
+            leaving.extend(claim.is_leaving().then_some((host, at, claim)));
         }
     }
-    for (host, at) in leaving {
+    for (host, at, claim) in leaving {
         let is_owed = clocks.unannounced_services(host).next().is_some();
+        // The incident of another service does not explain the one that stays down.
+        if is_owed && claim == Claim::StillDown {
+            claims.insert(host, (claim, Pattern::Outage));
+        }
         if let Some(&other) = explained.get(&host).filter(|_| !is_owed) {
             let successor = ledger.open[other].incident.clone();
             hand_over(

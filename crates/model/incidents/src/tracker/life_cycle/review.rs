@@ -148,9 +148,12 @@ fn mark_leaving(
     }
     let topic = Some(Topic::of(headline));
     let mut failing: Vec<_> = open.affected().collect();
-    failing.retain(|&host| {
-        known.clocks.symptom(host).is_some()
-            && Topic::of_condition(known.clocks.condition(host)) == topic
+    failing.retain(|&host| match (known.clocks.get(host), &headline.service) {
+        (Some(state), Some(name)) if state.lacks_only_services() => state.services.is_dead(name),
+        _ => {
+            known.clocks.symptom(host).is_some()
+                && Topic::of_condition(known.clocks.condition(host)) == topic
+        }
     });
     let claim = if headline.kind.is_outage() {
         Claim::StillDown

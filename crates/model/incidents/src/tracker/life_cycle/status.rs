@@ -184,14 +184,14 @@ pub fn of_removed(
     labels.extend(group.map(|name| ("group".to_owned(), name.to_owned())));
     let is_page = headline.kind.is_outage() && headline.pattern == Pattern::Outage;
     // A group whose services have paged becomes short only when it is counted after the removal.
-    let is_uncounted = record.left == Some(clock) && record.services.fail_without_probe();
+    let has_just_left = record.left == Some(clock) && record.services.fail_without_probe();
     if step.view.excuses(member.key, &labels) {
         Status::Withdrawn
     } else if record.removed.is_some() || is_page && group.is_some_and(|name| groups.is_short(name))
     {
         Status::Failing
     } else if record.left.is_none()
-        || is_uncounted
+        || has_just_left
         || group.is_some_and(|name| known.fleet.is_incomplete(name))
     {
         Status::Unclear

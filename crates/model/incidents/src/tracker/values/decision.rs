@@ -17,7 +17,8 @@ pub struct Audience {
     /// Pages for unwatched hosts have a backoff of their own, which delays no dead host.
     #[serde(default)]
     pub is_unwatched: bool,
-    /// So have the pages for each service. This is the hash of its name; for zombies, of no name.
+    /// The pages for each service have a backoff of their own too. This is the hash of its name,
+    /// and that of an empty name for several services.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service: Option<u64>,
 }

@@ -125,8 +125,8 @@ impl Downtime {
         }
     }
 
-    /// Returns a key that is least for the clock that reaches any deadline first.
-    pub fn rank(&self) -> Clock {
+    /// Returns a key by which clocks sort in the order in which they reach a deadline.
+    pub fn deadline_order(&self) -> Clock {
         let due = self.reaches(Duration::from_hours(24));
         due.unwrap_or(Clock::MAX)
     }

@@ -124,7 +124,7 @@ impl ServiceClock {
 
 /// Limits a sum to the clock of the whole host, because its parts may overlap.
 fn at_most(sum: Downtime, host: &History) -> Downtime {
-    std::cmp::max_by_key(host.downtime, sum, Downtime::rank)
+    std::cmp::max_by_key(host.downtime, sum, Downtime::deadline_order)
 }
 
 /// The services of one host that do not work, or have just recovered.
@@ -219,7 +219,7 @@ impl ServiceClocks {
         self.get(name).is_some_and(ServiceClock::is_dead)
     }
 
-    fn dead(&self) -> impl Iterator<Item = &str> {
+    pub fn dead(&self) -> impl Iterator<Item = &str> {
         self.0
             .iter()
             .filter(|service| service.is_dead())
@@ -245,8 +245,19 @@ impl ServiceClocks {
         services.all(|service| service.has_page || !service.is_dead())
     }
 
+    /// Returns when the last of the dead services failed, if it announced a restart then. Its
+    /// verdict came much later, or is still to come.
+    pub fn restart_began(&self) -> Option<Clock> {
+        let dead = self.0.iter().filter(|service| service.is_dead());
+        let last = dead.max_by_key(|service| service.downtime.since())?;
+        last.downtime.since().filter(|_| last.has_restarted)
+    }
+
+    /// Returns whether a service without a page has lately announced a restart.
     pub fn have_restarted(&self) -> bool {
-        self.0.iter().any(|service| service.has_restarted)
+        self.0
+            .iter()
+            .any(|service| service.has_restarted && !service.has_page)
     }
 
     pub fn are_over(&self, clock: Clock, resolve_after: Duration) -> bool {
@@ -286,7 +297,7 @@ impl ServiceClocks {
         }
         let owed = self.0.iter().filter(|service| service.is_owed());
         let clocks = owed.map(|service| (service.restart_end().is_some(), service.total(host)));
-        let first = clocks.min_by_key(|(is_excused, total)| (*is_excused, total.rank()));
+        let first = clocks.min_by_key(|(is_excused, total)| (*is_excused, total.deadline_order()));
         first.map_or(host.downtime, |(_, total)| total)
     }
 
@@ -308,7 +319,7 @@ impl ServiceClocks {
             }
         });
         let first = clocks.fold(host.silence, |one, other| {
-            std::cmp::min_by_key(one, other, Downtime::rank)
+            std::cmp::min_by_key(one, other, Downtime::deadline_order)
         });
         at_most(first, host)
     }

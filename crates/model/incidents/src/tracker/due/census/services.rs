@@ -16,8 +16,8 @@ use super::{
 pub struct ServiceDomain {
     pub service: Arc<str>,
     pub tally: Tally,
-    /// Their group, if they all have the same.
-    pub group: Option<DomainIndex>,
+    /// Their groups.
+    pub groups: Vec<DomainIndex>,
 }
 
 #[derive(Debug, Default)]
@@ -53,29 +53,29 @@ impl ServiceCensus {
             let (group, mut cohort) = (census.group_of(service.target), Vec::new());
             for &domain in census.domains_of(service.target) {
                 let at = *(positions.entry((domain, &*service.name)))
-                    .or_insert_with(|| counted.add_domain(domain, &service.name, group));
+                    .or_insert_with(|| counted.add_domain(domain, &service.name));
                 let found = &mut counted.domains[at];
                 *found.tally.of(Entry::UP) += size;
-                found.group = found.group.filter(|_| found.group == group);
+                found.groups.extend(group);
                 cohort.push(at);
             }
             counted.cohorts.push(cohort);
         }
+        for domain in &mut counted.domains {
+            domain.groups.sort_unstable();
+            domain.groups.dedup();
+            domain.groups.shrink_to_fit();
+        }
         counted
     }
 
-    fn add_domain(
-        &mut self,
-        domain: DomainIndex,
-        service: &Arc<str>,
-        group: Option<DomainIndex>,
-    ) -> usize {
+    fn add_domain(&mut self, domain: DomainIndex, service: &Arc<str>) -> usize {
         let at = self.domains.len();
         self.by_domain.entry(domain).or_default().push(at);
         self.domains.push(ServiceDomain {
             service: service.clone(),
             tally: Tally::default(),
-            group,
+            groups: Vec::new(),
         });
         at
     }

@@ -57,18 +57,18 @@ impl Tally {
     }
 
     /// Returns how many hosts answer, but have dead services.
-    pub fn zombies(&self) -> u32 {
+    pub fn with_dead_services(&self) -> u32 {
         self.by_service.iter().sum()
     }
 
     pub fn listed(&self) -> u32 {
-        self.by_host.iter().sum::<u32>() + self.zombies()
+        self.by_host.iter().sum::<u32>() + self.with_dead_services()
     }
 
     /// Returns the tally that counts for a death, in which dead services are ignored.
     pub fn without_services(&self) -> Self {
         let mut by_host = self.by_host;
-        by_host[Standing::Up as usize] += self.zombies();
+        by_host[Standing::Up as usize] += self.with_dead_services();
         Self {
             by_host,
             ..Self::default()

@@ -1,0 +1,219 @@
+//! A lasting failure of one service changes nothing about later failures.
+
+mod hosts;
+
+use std::time::Duration;
+
+use self::hosts::{Hosts, Layout, Page};
+use super::fleet::rack;
+use crate::{Rule, ServiceState};
+
+const WEB: Layout = |_| ("web", &["app", "logship"]);
+
+/// Plays a fault alone, and after `logship` has died everywhere. Returns the pages of both.
+#[track_caller]
+fn play(count: u32, layout: Layout, fault: impl Fn(&mut Hosts)) -> Vec<Page> {
+    let [alone, later] = [0, count].map(|with_logship| {
+        let mut hosts = Hosts::new(count, layout);
+        let has_logship = |&host: &u32| layout(host).1.contains(&"logship");
+        hosts.fail((0..with_logship).filter(has_logship), "logship");
+        hosts.run(590);
+        hosts.begin();
+        fault(&mut hosts);
+        hosts.pages
+    });
+    assert_eq!(alone, later);
+    alone
+}
+
+fn rules(pages: &[Page]) -> Vec<Rule> {
+    pages.iter().map(|page| page.1).collect()
+}
+
+#[test]
+fn service_and_death_wait_for_their_deadline_and_count_themselves() {
+    let pages = play(6, WEB, |hosts| {
+        hosts.fail([1], "app");
+        hosts.run(150);
+        hosts.kill([2]);
+        hosts.run(150);
+        hosts.fail([3], "app");
+        hosts.run(150);
+    });
+    let expected = [
+        (
+            120,
+            "app on 1: down since 00:10 UTC",
+            "1 of 6 hosts is out of service now",
+        ),
+        (270, "2: down since 00:12 UTC", "1 of 6 hosts is down now"),
+        (
+            420,
+            "app on 3: down since 00:15 UTC",
+            "3 of 6 hosts are out of service now",
+        ),
+    ];
+    assert_eq!(rules(&pages), [Rule::Deadline; 3]);
+    for ((time, _, text), (due, start, end)) in pages.iter().zip(expected) {
+        assert!(
+            *time == due && text.starts_with(start) && text.ends_with(end),
+            "{time} {text}"
+        );
+    }
+}
+
+#[test]
+fn half_of_a_service_and_the_death_of_its_last_host_page_at_once() {
+    let pages = play(6, WEB, |hosts| {
+        hosts.fail(0..5, "app");
+        hosts.run(100);
+        hosts.kill([0]);
+        hosts.run(30);
+        hosts.kill([5]);
+        hosts.run(30);
+    });
+    assert_eq!(rules(&pages), [Rule::Half, Rule::LastHost], "{pages:?}");
+    assert!(pages[1].2.starts_with("5: down"), "{pages:?}");
+}
+
+#[test]
+fn different_services_neither_share_a_clock_nor_make_an_emergency() {
+    let mut hosts = Hosts::new(4, WEB);
+    hosts.fail([0], "logship");
+    hosts.fail([1], "app");
+    hosts.run(100);
+    hosts.set([0], "logship", None);
+    hosts.set([1], "app", None);
+    hosts.run(5);
+    hosts.fail([0], "app");
+    hosts.run(100);
+    assert_eq!(hosts.pages, []);
+}
+
+#[test]
+fn death_does_not_delay_the_page_of_a_service() {
+    let pages = play(6, WEB, |hosts| {
+        hosts.fail([1], "app");
+        hosts.run(100);
+        hosts.kill([1]);
+        hosts.run(60);
+    });
+    assert_eq!((pages.len(), pages[0].0), (1, 120), "{pages:?}");
+}
+
+#[test]
+fn pages_of_one_service_start_no_backoff_for_another() {
+    let mut hosts = Hosts::new(20, WEB);
+    for host in 0..3 {
+        hosts.fail([host], "logship");
+        hosts.run(130);
+    }
+    hosts.begin();
+    hosts.fail([3], "logship");
+    hosts.fail([4], "app");
+    hosts.kill([5]);
+    hosts.run(130);
+    assert_eq!(
+        rules(&hosts.pages),
+        [Rule::Deadline; 2],
+        "{:?}",
+        hosts.pages
+    );
+}
+
+#[test]
+fn restart_for_a_failed_check_excuses_only_single_hosts() {
+    let restarting = Some(ServiceState::FailedRestarting(Duration::from_mins(4)));
+    let pages = play(6, WEB, |hosts| {
+        hosts.set([0], "app", restarting);
+        hosts.run(200);
+        hosts.set([1, 2], "app", restarting);
+        hosts.run(20);
+    });
+    assert_eq!(rules(&pages), [Rule::Half]);
+    assert!(
+        pages[0].0 > 200 && pages[0].2.contains("3 of 6 hosts since 00:10"),
+        "{pages:?}"
+    );
+}
+
+#[test]
+fn hosts_on_which_a_service_stays_down_get_a_narrower_page() {
+    let pages = play(20, WEB, |hosts| {
+        hosts.fail(0..20, "app");
+        hosts.run(30);
+        hosts.set(2..20, "app", None);
+        hosts.run(400);
+    });
+    assert_eq!(rules(&pages), [Rule::Half, Rule::StillDown]);
+}
+
+#[test]
+fn group_pages_if_it_loses_the_last_host_of_a_service() {
+    let pages = play(2, WEB, |hosts| {
+        hosts.fail([0], "app");
+        hosts.run(200);
+        hosts.remove(&[1]);
+        hosts.run(400);
+    });
+    assert_eq!(rules(&pages), [Rule::Deadline, Rule::NoneUp]);
+}
+
+#[test]
+fn scaling_in_makes_no_last_host() {
+    let pages = play(2, WEB, |hosts| {
+        hosts.remove(&[1]);
+        hosts.run(400);
+        hosts.fail([0], "app");
+        hosts.run(130);
+    });
+    assert_eq!(rules(&pages), [Rule::Deadline]);
+}
+
+#[test]
+fn removed_hosts_count_only_for_the_services_of_their_group() {
+    let layout: Layout = |host| match host {
+        ..3 => ("db", &["postgres"]),
+        _ => ("web", &["app", "logship"]),
+    };
+    let pages = play(40, layout, |hosts| {
+        hosts.kill([10, 30]);
+        hosts.run(10);
+        hosts.remove(&[10, 30]);
+        hosts.run(10);
+        hosts.fail([0], "postgres");
+        hosts.run(60);
+    });
+    assert_eq!(pages, []);
+}
+
+/// `app` runs on six of the twenty hosts of each rack.
+fn fail_by_rack(groups: Layout, recovers: bool) -> Vec<Rule> {
+    rules(&play(1_000, groups, |hosts| {
+        for number in [0, 5, 10, 15, 20] {
+            hosts.fail(rack(number).take(6), "app");
+            hosts.run(20);
+            hosts.set(rack(number).take(6).filter(|_| recovers), "app", None);
+        }
+    }))
+}
+
+#[test]
+fn racks_are_failure_domains_of_a_service_only_if_several_groups_have_it() {
+    let one: Layout = |host| match host % 20 {
+        ..6 => ("web", &["app", "logship"]),
+        _ => ("other", &["logship"]),
+    };
+    let two: Layout = |host| match host % 20 {
+        ..3 => ("web", &["app", "logship"]),
+        3..6 => ("shop", &["app", "logship"]),
+        _ => ("other", &["logship"]),
+    };
+    assert_eq!(fail_by_rack(one, false), []);
+    assert_eq!(
+        fail_by_rack(two, false),
+        [Rule::Half; 3],
+        "further racks wait for the site"
+    );
+    assert_eq!(fail_by_rack(two, true), [Rule::Half; 5]);
+}

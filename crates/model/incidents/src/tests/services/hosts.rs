@@ -1,0 +1,238 @@
+//! Hosts with services, whose verdicts are set directly, and one monitor that tracks them.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use heartprobe_fleet::{Class, Fleet, Group, Service};
+use heartprobe_time::Moment;
+use heartprobe_verdicts::{cause::Cause, session::SessionPolicy};
+use probe_common::index::{ClassIndex, TargetIndex};
+
+use crate::{
+    Domains, FleetView, HostCondition, IncidentKind, IncidentSettings, Measurement, Role, Rule,
+    ServiceFault, ServiceState, Step, Symptom, Tracker,
+    tests::{fleet::fleet, world::tracker},
+};
+
+/// Times are in ms.
+pub struct Verdicts {
+    domains: Arc<Domains>,
+    down: BTreeMap<u32, u64>,
+    faults: BTreeMap<(u32, &'static str), (ServiceState, u64)>,
+    changed: Option<Vec<TargetIndex>>,
+}
+
+impl Verdicts {
+    fn name(&self, host: TargetIndex, name: &str) -> Arc<str> {
+        let mut names = self
+            .fleet()
+            .services_of(host)
+            .map(|(_, service)| &service.name);
+        names.find(|known| ***known == *name).unwrap().clone()
+    }
+}
+
+impl FleetView for Verdicts {
+    fn fleet(&self) -> &Arc<Fleet> {
+        self.domains.fleet()
+    }
+
+    fn domains(&self) -> Arc<Domains> {
+        self.domains.clone()
+    }
+
+    fn unwell(&self) -> Vec<TargetIndex> {
+        let hosts = self.faults.keys().map(|key| &key.0).chain(self.down.keys());
+        hosts.copied().map(TargetIndex).collect()
+    }
+
+    fn changed(&self) -> Option<Vec<TargetIndex>> {
+        self.changed.clone()
+    }
+
+    fn condition(&self, host: TargetIndex) -> HostCondition {
+        let faults = self.faults.range((host.0, "")..(host.0 + 1, ""));
+        let dead: Vec<_> = faults
+            .filter(|(_, fault)| fault.0 == ServiceState::Dead)
+            .collect();
+        let last = dead.iter().map(|(_, fault)| fault.1).max();
+        let (kind, service, since) = match (self.down.get(&host.0), &dead[..], last) {
+            (Some(&since), ..) => (IncidentKind::Down, None, since),
+            (_, [(only, _)], Some(since)) => {
+                (IncidentKind::Service, Some(self.name(host, only.1)), since)
+            }
+            (.., Some(since)) => (IncidentKind::Zombie, None, since),
+            (.., None) => return HostCondition::Well,
+        };
+        HostCondition::Symptom(Symptom {
+            kind,
+            service,
+            since,
+        })
+    }
+
+    fn service_faults(&self, host: TargetIndex) -> Vec<ServiceFault> {
+        let faults = self.faults.range((host.0, "")..(host.0 + 1, ""));
+        let fault = |(&(_, name), &(state, since)): (&(u32, &str), _)| ServiceFault {
+            name: name.into(),
+            state,
+            since: Some(since),
+        };
+        faults.map(fault).collect()
+    }
+
+    fn cause(&self, _: TargetIndex) -> Option<Cause> {
+        None
+    }
+
+    fn measure(&self, _: IncidentKind, _: &[TargetIndex]) -> Option<Measurement> {
+        None
+    }
+}
+
+/// When a page was sent in seconds since [`Hosts::begin`], its rule, and its sentence.
+pub type Page = (u64, Rule, String);
+
+pub struct Hosts {
+    verdicts: Verdicts,
+    tracker: Tracker,
+    settings: IncidentSettings,
+    time: u64,
+    began: u64,
+    pub pages: Vec<Page>,
+}
+
+/// Returns the name of a host's group, and its services.
+pub type Layout = fn(u32) -> (&'static str, &'static [&'static str]);
+
+impl Hosts {
+    /// Single hosts and shared causes wait for two minutes.
+    pub fn new(count: u32, layout: Layout) -> Self {
+        let mut fleet = Arc::unwrap_or_clone(fleet(count, false));
+        (fleet.groups, fleet.classes) = (Vec::new(), Vec::new());
+        let mut targets: Vec<_> = fleet.targets.iter().cloned().collect();
+        let policy = SessionPolicy {
+            timeout: 0,
+            interval: 0,
+            critical_after: 2,
+        };
+        let mut shared = BTreeMap::new();
+        for (host, target) in (0..).zip(targets.iter_mut().flatten()) {
+            let (name, services) = layout(host);
+            let known = fleet.groups.iter().position(|group| *group.name == *name);
+            let group = known.unwrap_or_else(|| {
+                fleet.classes.push(Class {
+                    group: fleet.groups.len() as u32,
+                    incident_after: Duration::from_mins(2),
+                    shared_incident_after: Duration::from_mins(2),
+                    ..Class::default()
+                });
+                fleet.groups.push(Group::named(name));
+                fleet.groups.len() - 1
+            });
+            target.class = ClassIndex(group as u16);
+            let service = |&name: &&'static str| {
+                let new = || Service::new(TargetIndex(0), name.into(), [1, 2], policy);
+                let mut service = shared.entry(name).or_insert_with(new).clone();
+                service.target = TargetIndex(host);
+                Some(service)
+            };
+            fleet.services.extend(services.iter().map(service));
+        }
+        fleet.targets = targets.into();
+        let mut hosts = Self {
+            verdicts: Verdicts {
+                domains: Arc::new(Domains::new(&fleet.into(), |_| None)),
+                down: BTreeMap::new(),
+                faults: BTreeMap::new(),
+                changed: None,
+            },
+            tracker: tracker(None, &[]),
+            settings: IncidentSettings {
+                topology: ["site", "rack"].map(str::to_owned).into(),
+                ..IncidentSettings::default()
+            },
+            time: 0,
+            began: 0,
+            pages: Vec::new(),
+        };
+        hosts.run(10);
+        hosts
+    }
+
+    /// Forgets the pages so far, and counts the time from now.
+    pub fn begin(&mut self) {
+        (self.began, self.pages) = (self.time, Vec::new());
+    }
+
+    fn touch(&mut self, host: u32) {
+        (self.verdicts.changed.iter_mut()).for_each(|changed| changed.push(TargetIndex(host)));
+    }
+
+    pub fn set(
+        &mut self,
+        hosts: impl IntoIterator<Item = u32>,
+        service: &'static str,
+        state: Option<ServiceState>,
+    ) {
+        for host in hosts {
+            match state {
+                Some(state) => self
+                    .verdicts
+                    .faults
+                    .insert((host, service), (state, self.time)),
+                None => self.verdicts.faults.remove(&(host, service)),
+            };
+            self.touch(host);
+        }
+    }
+
+    pub fn fail(&mut self, hosts: impl IntoIterator<Item = u32>, service: &'static str) {
+        self.set(hosts, service, Some(ServiceState::Dead));
+    }
+
+    pub fn kill(&mut self, hosts: impl IntoIterator<Item = u32>) {
+        for host in hosts {
+            self.verdicts.down.insert(host, self.time);
+            self.touch(host);
+        }
+    }
+
+    pub fn remove(&mut self, hosts: &[u32]) {
+        let old = self.verdicts.fleet();
+        let targets = (0..).zip(old.targets.iter().cloned());
+        let targets: Vec<_> = targets
+            .map(|(host, target)| target.filter(|_| !hosts.contains(&host)))
+            .collect();
+        let services = old.services.iter().cloned();
+        let fleet = Fleet {
+            groups: old.groups.clone(),
+            classes: old.classes.clone(),
+            labels: old.labels.clone(),
+            targets: targets.into(),
+            services: services
+                .map(|service| service.filter(|service| !hosts.contains(&service.target.0)))
+                .collect(),
+            ..Fleet::default()
+        };
+        self.verdicts.domains = Arc::new(Domains::new(&fleet.into(), |_| None));
+    }
+
+    pub fn run(&mut self, seconds: u64) {
+        for _ in 0..seconds {
+            self.time += 1_000;
+            let changes = self.tracker.step(&Step {
+                view: &self.verdicts,
+                settings: &self.settings,
+                now: Moment(self.time * 1_000_000),
+                time: self.time,
+                role: Role::Alone,
+                peers: &[],
+            });
+            self.verdicts.changed = Some(Vec::new());
+            let after = (self.time - self.began) / 1_000;
+            let opened = changes.opened.iter();
+            (self.pages)
+                .extend(opened.map(|page| (after, page.headline.rule, page.summary.clone())));
+        }
+    }
+}
