@@ -9,6 +9,7 @@ use std::{
 
 use flate2::{Compression, read::GzDecoder, write::GzEncoder};
 use heartprobe_os::files;
+use rustix::fs::{FallocateFlags, fallocate};
 use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{reading::Reading, unread};
@@ -143,6 +144,20 @@ pub fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
     replace_with(path, &|file| file.write_all(content))
 }
 
+/// Works like [`replace`], but appends zeros up to `size`, so that the file can later be
+/// overwritten on a full disk. Where the file system can allocate them, they are not written.
+pub fn replace_padded(path: &Path, content: &[u8], size: u64) -> io::Result<()> {
+    replace_with(path, &|file| {
+        let is_allocated = fallocate(&*file, FallocateFlags::empty(), 0, size).is_ok();
+        file.write_all(content)?;
+        if !is_allocated {
+            let rest = size.saturating_sub(content.len() as u64);
+            io::copy(&mut io::repeat(0).take(rest), file)?;
+        }
+        Ok(())
+    })
+}
+
 /// Removes a file, if it exists.
 pub fn remove(path: &Path) -> io::Result<()> {
     unread::check(path)?;
@@ -170,7 +185,8 @@ pub fn pack_json(content: &impl Serialize) -> io::Result<Vec<u8>> {
     packed.finish()
 }
 
-fn write_json(out: &mut dyn Write, content: &impl Serialize) -> io::Result<()> {
+/// Writes `content` as JSON, through a buffer.
+pub fn write_json(out: &mut dyn Write, content: &impl Serialize) -> io::Result<()> {
     let mut buffered = BufWriter::with_capacity(1 << 16, out);
     serde_json::to_writer(&mut buffered, content)?;
     buffered.flush()
@@ -195,6 +211,21 @@ mod tests {
         format: 2,
         most_bytes: 100,
     };
+
+    #[test]
+    fn padding_takes_space_and_cuts_nothing_off() {
+        use std::os::unix::fs::MetadataExt as _;
+
+        let storage = tempfile::tempdir().unwrap();
+        let path = storage.path().join("padded");
+        replace_padded(&path, b"long", 2).unwrap();
+        assert_eq!(fs::read(&path).unwrap(), b"long");
+        replace_padded(&path, b"short", 1 << 16).unwrap();
+        let mut expected = b"short".to_vec();
+        expected.resize(1 << 16, 0);
+        assert_eq!(fs::read(&path).unwrap(), expected);
+        assert!(path.metadata().unwrap().blocks() * 512 >= 1 << 16);
+    }
 
     #[tokio::test]
     async fn slow_parsing_loses_nothing() {
