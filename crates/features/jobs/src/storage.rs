@@ -3,6 +3,9 @@
 //! Senders wait for this. So with many jobs, only the records that have changed since the last complete save are written, to a second
 //! file. That file is padded, and can be overwritten in place when the disk is full.
 //!
+//! While no record changes, only the time until which the monitor listened is written, to a
+//! [`Supplement`] of the newer file.
+//!
 //! On a full disk, the monitor uses space that it has reserved for the reports of a few hundred
 //! jobs. If that fails too, the sender gets an error and the monitor logs a warning. The report
 //! still counts until the next restart.
@@ -18,11 +21,13 @@ use std::{
 
 use flate2::{Compression, write::GzEncoder};
 
+use heartprobe_os::clock;
 use heartprobe_storage::{
     disk,
     failure_log::{FailureLog, Messages},
     file::{self, ReadError, SavedFile},
     reading::Reading,
+    supplement::{Supplement, SupplementWriter},
     unread,
 };
 use serde::{Deserialize, Serialize};
@@ -49,6 +54,12 @@ const RECENT: SavedFile = SavedFile {
     ..ALL
 };
 
+/// A [`ListeningCoverage`] as JSON.
+const COVERAGE: Supplement = Supplement {
+    name: "jobs-listened",
+    most_bytes: 1 << 20,
+};
+
 const MESSAGES: Messages = Messages {
     failure: "cannot save the runs of jobs in",
     advice: "their senders get an error, and a restart would forget their results. Free some space, or choose another folder \
@@ -57,7 +68,7 @@ const MESSAGES: Messages = Messages {
 };
 
 /// The least size of [`RECENT`], bytes.
-const RESERVE: usize = 128 << 10;
+const RESERVE: u64 = 128 << 10;
 
 /// Up to this number of records, a complete save takes only milliseconds.
 const FEW: usize = 200;
@@ -75,6 +86,9 @@ struct Content<R> {
     /// Whether the monitor wrote it when it stopped.
     #[serde(default)]
     is_final: bool,
+    /// When it was written, ns since the Unix epoch. [`COVERAGE`] names its base by this.
+    #[serde(default)]
+    written: Option<u64>,
     coverage: ListeningCoverage,
     records: BTreeMap<String, R>,
 }
@@ -110,8 +124,10 @@ fn read_files(folder: &Path) -> Option<SavedJobs> {
             ..recent
         };
     }
+    let newer = all.written.and_then(|base| COVERAGE.read(folder, base));
+    let newer = newer.and_then(|json| serde_json::from_slice(&json).ok());
     Some(SavedJobs {
-        coverage: all.coverage,
+        coverage: newer.unwrap_or(all.coverage),
         records: all
             .records
             .into_iter()
@@ -124,7 +140,10 @@ fn read_files(folder: &Path) -> Option<SavedJobs> {
     })
 }
 
-/// The two files.
+/// A [`JobBoard::version`], and the [`compat::faulty_jobs`] at that time.
+type Revision = (u64, usize);
+
+/// The files.
 struct JobFiles {
     folder: PathBuf,
     boot_id: String,
@@ -133,6 +152,8 @@ struct JobFiles {
     changed: BTreeMap<String, Arc<JobRecord>>,
     /// Whether [`RECENT`] is known to exist without content.
     is_recent_empty: bool,
+    /// The records that are on disk, and the writer of their [`COVERAGE`].
+    saved: Option<(Revision, SupplementWriter)>,
 }
 
 impl JobFiles {
@@ -143,6 +164,7 @@ impl JobFiles {
             seen: SeenRecords::default(),
             changed: BTreeMap::new(),
             is_recent_empty: false,
+            saved: None,
         }
     }
 
@@ -151,11 +173,41 @@ impl JobFiles {
         if board.is_empty() && !exists {
             return Ok(());
         }
+        let revision = (board.version(), compat::faulty_jobs(board));
+        if let Some((saved, writer)) = &mut self.saved
+            && *saved == revision
+            && exists
+            && !is_final
+            && writer.age_of_base() < compat::MAX_AGE_OF_COVERAGE
+        {
+            let json = serde_json::to_vec(&board.current_coverage())?;
+            if writer.write(&|file| file.write_all(&json)).is_ok() {
+                return Ok(());
+            }
+        }
+        self.saved = None;
+        let written = clock::realtime();
+        self.save_records(board, exists, is_final, written)?;
+        self.saved = Some((revision, COVERAGE.writer(&self.folder, written)));
+        if is_final {
+            COVERAGE.remove(&self.folder);
+        }
+        Ok(())
+    }
+
+    /// Writes all records, or those that have changed. `exists` tells whether [`ALL`] does.
+    fn save_records(
+        &mut self,
+        board: &JobBoard,
+        exists: bool,
+        is_final: bool,
+        written: u64,
+    ) -> io::Result<()> {
         self.changed.extend(board.changes(&mut self.seen));
         let mut result = Ok(());
         if is_final || !exists || board.count() <= FEW || self.changed.len() > FEW {
             let jobs = board.save();
-            let all = self.encode(jobs.coverage, &jobs.records, is_final)?;
+            let all = self.encode(jobs.coverage, &jobs.records, is_final, written)?;
             result = ALL.replace(&self.folder, &|file| file.write_all(&all));
             if result.is_ok() {
                 self.changed.clear();
@@ -170,8 +222,8 @@ impl JobFiles {
                 return result;
             }
         }
-        let recent =
-            self.write_recent(&self.encode(board.current_coverage(), &self.changed, is_final)?);
+        let recent = self.encode(board.current_coverage(), &self.changed, is_final, written)?;
+        let recent = self.write_recent(&recent);
         self.is_recent_empty = false;
         recent.map_err(|error| result.err().unwrap_or(error))?;
         File::open(&self.folder)?.sync_all()
@@ -182,12 +234,14 @@ impl JobFiles {
         coverage: ListeningCoverage,
         records: &BTreeMap<String, Arc<JobRecord>>,
         is_final: bool,
+        written: u64,
     ) -> serde_json::Result<Vec<u8>> {
         let records = records.iter().map(|(id, record)| (id.clone(), &**record));
         serde_json::to_vec(&Content {
             format: ALL.format,
             boot_id: Some(self.boot_id.clone()),
             is_final,
+            written: Some(written),
             coverage,
             records: records.collect(),
         })
@@ -196,17 +250,17 @@ impl JobFiles {
     fn write_recent(&self, content: &[u8]) -> io::Result<()> {
         let mut packed = GzEncoder::new(Vec::new(), Compression::fast());
         packed.write_all(content)?;
-        let mut packed = packed.finish()?;
-        packed.resize(packed.len().max(RESERVE), 0);
+        let packed = packed.finish()?;
         let path = self.folder.join(RECENT.name);
         // The file may be overwritten in place, which bypasses the check of `replace`.
         unread::check(&path)?;
-        file::replace(&path, &packed).or_else(|error| {
+        file::replace_padded(&path, &packed, RESERVE).or_else(|error| {
             let file = File::options().write(true).open(&path).ok();
             let fits = |file: &File| {
                 file.metadata()
                     .is_ok_and(|about| about.len() >= packed.len() as u64)
             };
+            // The reader ignores what a longer content has left at the end.
             let mut file = file.filter(fits).ok_or(error)?;
             file.write_all(&packed)?;
             file.sync_all()

@@ -1,5 +1,4 @@
 use heartprobe_agent::beats::job::Outcome;
-use heartprobe_os::clock;
 
 use super::*;
 use crate::{JobState, board::HttpReport, job::Job};
@@ -108,4 +107,92 @@ async fn file_of_0_2_0_from_the_future_is_read_and_outranks_the_small_file() {
     let status = board.readings(clock::unix_millis()).remove(0).status;
     assert_eq!(status.state, JobState::Failed);
     assert!(status.due < time, "it is due an hour from now");
+}
+
+/// Lets the monitor listen for another second, and returns until when.
+fn listen(board: &JobBoard, files: &mut JobFiles) -> u64 {
+    let until = board.current_coverage().end().max(clock::unix_millis()) + 1_000;
+    board.listen(until, true);
+    files.save(board, false).unwrap();
+    until
+}
+
+fn listened_until(folder: &Path) -> u64 {
+    read_files(folder).unwrap().coverage.end()
+}
+
+#[tokio::test]
+async fn idle_monitor_saves_until_when_it_listened_without_rewriting_the_records() {
+    for jobs in [1, FEW + 1] {
+        let folder = tempfile::tempdir().unwrap();
+        let records = || [ALL, RECENT].map(|file| fs::read(folder.path().join(file.name)).unwrap());
+        let (board, mut files) = start(folder.path(), jobs).await;
+        for outcome in [Outcome::SUCCESS, Outcome::Failed] {
+            report(&board, outcome);
+            assert_eq!(listen(&board, &mut files), listened_until(folder.path()));
+            let before = records();
+            for _ in 0..3 {
+                assert_eq!(listen(&board, &mut files), listened_until(folder.path()));
+            }
+            assert!(records() == before);
+        }
+        assert_eq!(state_after_restart(folder.path()).await, JobState::Failed);
+        assert!(read_files(folder.path()).unwrap().was_killed);
+        files.save(&board, true).unwrap();
+        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 2);
+    }
+}
+
+#[tokio::test]
+async fn outage_of_an_idle_monitor_survives_a_kill() {
+    let folder = tempfile::tempdir().unwrap();
+    let (board, mut files) = start(folder.path(), 1).await;
+    let from = listen(&board, &mut files);
+    board.listen(from, false);
+    let until = listen(&board, &mut files);
+    let saved = read_files(folder.path()).unwrap();
+    assert_eq!(
+        saved.coverage.outages(),
+        std::slice::from_ref(&(from..until))
+    );
+}
+
+#[tokio::test]
+async fn records_are_rewritten_if_the_coverage_cannot_be_saved_alone() {
+    let folder = tempfile::tempdir().unwrap();
+    for path in COVERAGE.paths(folder.path()) {
+        fs::create_dir(path).unwrap();
+    }
+    let (board, mut files) = start(folder.path(), 1).await;
+    for _ in 0..3 {
+        assert_eq!(listen(&board, &mut files), listened_until(folder.path()));
+    }
+}
+
+#[tokio::test]
+async fn file_of_0_9_0_outranks_the_coverage_from_before_the_downgrade() {
+    let folder = tempfile::tempdir().unwrap();
+    let (board, mut files) = start(folder.path(), 1).await;
+    for _ in 0..3 {
+        listen(&board, &mut files);
+    }
+    let coverage = serde_json::json!({"time": {"start": 1, "end": 7}, "gaps": []});
+    let old = serde_json::json!({"format": 1, "boot_id": "", "coverage": coverage, "records": {}});
+    ALL.replace_json(folder.path(), &old).unwrap();
+    assert_eq!(listened_until(folder.path()), 7);
+}
+
+#[tokio::test]
+async fn release_0_9_0_learns_that_the_monitor_listened_for_a_missed_run() {
+    let folder = tempfile::tempdir().unwrap();
+    let (board, mut files) = start(folder.path(), 1).await;
+    report(&board, Outcome::SUCCESS);
+    let mut now = listen(&board, &mut files);
+    while board.readings(now)[0].status.state != JobState::Missed {
+        now += 5_000;
+        board.listen(now, true);
+    }
+    files.save(&board, false).unwrap();
+    COVERAGE.remove(folder.path());
+    assert_eq!(listened_until(folder.path()), now);
 }
