@@ -3,11 +3,11 @@
 //! | file | content | is written |
 //! | --- | --- | --- |
 //! | [`verdicts`] | targets and services that are not up, so that their alerts go on | within a second of a change, or ten in a large fleet |
-//! | [`counters`] | counters, histograms, and the state that detects replayed beats | at shutdown, and every ten seconds if there are services |
+//! | [`counters`] | counters, histograms, and the state that detects replayed beats | at shutdown, and within ten seconds of a change; the sessions of services have files of their own |
 //! | [`added`] | the targets that a large fleet has gained since then | within ten seconds of a change |
 //!
-//! Each file is replaced atomically and has a checksum. The schedule needs no file: it depends only on the clock and on the order
-//! of the targets, so pings keep their rhythm.
+//! No write can destroy what was saved before, and each file has a checksum. The schedule needs no
+//! file: it depends only on the clock and on the order of the targets, so pings keep their rhythm.
 
 mod added;
 mod counters;

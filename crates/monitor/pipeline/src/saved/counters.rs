@@ -6,20 +6,14 @@
 //!
 //! The file is a sequence of records (postcard), so it takes no memory for each target to write it.
 
-use std::{
-    collections::HashMap,
-    fmt::Write as _,
-    io::{self, Write},
-    iter,
-    path::Path,
-    sync::Arc,
-};
+mod sessions;
+mod writer;
+
+use std::{collections::HashMap, fmt::Write as _, io, iter, path::Path, sync::Arc};
 
 use heartprobe_fleet::{Fleet, Service, TargetId};
 use heartprobe_live::{exposition::Exporter, snapshot::Live};
-use heartprobe_metrics::{
-    GroupCounters, GroupTotals, MonitorMetrics, SeriesId, SeriesTotal, totals,
-};
+use heartprobe_metrics::{GroupTotals, MonitorMetrics, SeriesId, SeriesTotal};
 use heartprobe_os::clock;
 use heartprobe_rows::{
     histograms::RttHistogram,
@@ -41,6 +35,7 @@ use probe_common::{
 };
 use serde::{Deserialize, Serialize};
 
+pub use self::sessions::SessionSaver;
 use super::{SavedState, added::AddedTargets, by_this_clock};
 use crate::compat::SCHEDULED_PINGS;
 
@@ -51,9 +46,6 @@ const FILE: SavedFile = SavedFile {
     format: 3,
     most_bytes: 1 << 30,
 };
-
-/// Records are passed to the compressor in chunks of this many bytes.
-const CHUNK_SIZE: usize = 1 << 16;
 
 /// The counters of an earlier run, as they were written.
 pub struct SavedCounters(Vec<u8>);
@@ -87,26 +79,14 @@ enum Record<'a> {
     Silence(&'a str, u64),
 }
 
-/// Packs records into a file.
-struct RecordWriter<'a> {
-    file: &'a mut dyn Write,
-    chunk: Vec<u8>,
-}
-
-impl RecordWriter<'_> {
-    fn write(&mut self, record: &Record<'_>) -> io::Result<()> {
-        let written = postcard::to_extend(record, std::mem::take(&mut self.chunk));
-        self.chunk = written.map_err(|error| io::Error::other(error.to_string()))?;
-        if self.chunk.len() >= CHUNK_SIZE {
-            self.flush()?;
+impl Record<'_> {
+    fn start(time: u64, is_complete: bool) -> Self {
+        Self::Start {
+            format: FILE.format,
+            time,
+            offset: clock::offset(),
+            is_complete,
         }
-        Ok(())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        self.file.write_all(&self.chunk)?;
-        self.chunk.clear();
-        Ok(())
     }
 }
 
@@ -117,7 +97,8 @@ impl SavedCounters {
             FILE.read_in_time(folder, Self::parse),
             AddedTargets::read(folder)
         );
-        saved?.with_targets(&added.targets)
+        let saved = saved?.with_newer_sessions(folder).await;
+        saved.with_targets(&added.targets)
     }
 
     /// Adds targets without counts.
@@ -164,26 +145,39 @@ impl SavedCounters {
         })
     }
 
-    /// Saves the counters in `folder` while the monitor runs, and the `earlier` ones of targets whose list is unread.
+    /// Saves the targets and sessions in `folder` while the monitor runs, and the `earlier` ones of
+    /// targets whose list is unread. Returns the time in the file.
     pub fn save(
         exporter: &Exporter,
         earlier: Option<&SavedState>,
         folder: &Path,
-    ) -> io::Result<()> {
-        FILE.replace(folder, &|file| write(exporter, earlier, false, file))?;
-        AddedTargets::remove(folder);
-        Ok(())
+    ) -> io::Result<u64> {
+        Self::replace(exporter, earlier, false, folder)
     }
 
-    /// Saves the final counters, after the probers have stopped.
+    /// Saves the final counters too, after the probers have stopped.
     pub fn save_complete(
         exporter: &Exporter,
         earlier: Option<&SavedState>,
         folder: &Path,
     ) -> io::Result<()> {
-        FILE.replace(folder, &|file| write(exporter, earlier, true, file))?;
-        AddedTargets::remove(folder);
+        Self::replace(exporter, earlier, true, folder)?;
+        sessions::FILES.remove(folder);
         Ok(())
+    }
+
+    fn replace(
+        exporter: &Exporter,
+        earlier: Option<&SavedState>,
+        is_complete: bool,
+        folder: &Path,
+    ) -> io::Result<u64> {
+        let time = clock::realtime();
+        FILE.replace(folder, &|file| {
+            writer::write(exporter, earlier, time, is_complete, file)
+        })?;
+        AddedTargets::remove(folder);
+        Ok(time)
     }
 
     /// Returns whether they were saved so long ago that beats may have been lost meanwhile.
@@ -433,88 +427,7 @@ fn restore_session(live: &Live, index: ServiceIndex, service: &Service, mut sess
         .restore(rows, index, service.identity, &session);
 }
 
-fn write(
-    exporter: &Exporter,
-    earlier: Option<&SavedState>,
-    is_complete: bool,
-    file: &mut dyn Write,
-) -> io::Result<()> {
-    let mut records = RecordWriter {
-        file,
-        chunk: Vec::new(),
-    };
-    records.write(&Record::Start {
-        format: FILE.format,
-        time: clock::realtime(),
-        offset: clock::offset(),
-        is_complete,
-    })?;
-    let received = exporter.received();
-    for (series, total) in totals(&exporter.metrics.gather()) {
-        records.write(&Record::Series(series, total))?;
-    }
-    records.write(&Record::Received(received.fates, received.beats))?;
-    let live = &exporter.live;
-    let fleet = live.fleet.load_full();
-    let counters = exporter.metrics.group_counters();
-    for (number, group) in fleet.groups.iter().enumerate() {
-        // Another fleet may just have taken its place.
-        let counters = counters
-            .get(number)
-            .filter(|counters| counters.name == group.name);
-        let totals = counters.map(GroupCounters::totals).unwrap_or_default();
-        let rtt = received.rtt.get(number).copied().unwrap_or_default();
-        let group = Record::Group(&group.name, totals, rtt.buckets, rtt.sum_ns);
-        records.write(&group)?;
-    }
-    let rows = live.observed.table.rows();
-    let (mut name, now) = (String::new(), clock::monotonic());
-    for (index, target) in fleet.iter() {
-        let class = fleet.class_of(target);
-        name.clear();
-        // Writing to a string cannot fail.
-        let _ = write!(name, "{}", target.label());
-        let states = &live.observed.target_states;
-        let counts = states.counts(rows, index);
-        records.write(&Record::Target(class.group, &name, counts))?;
-        let scheduled =
-            u64::from(states.scheduled_missed(index)) << 32 | u64::from(states.scheduled(index));
-        if is_complete && scheduled > 0 {
-            records.write(&Record::Silence(SCHEDULED_PINGS, scheduled))?;
-        }
-        if class.own_histogram {
-            let rtt = live.observed.rtt_histograms.get(index);
-            records.write(&Record::TargetRtt(to_sparse(&rtt), rtt.sum_ns))?;
-        }
-        for (service, known) in fleet.services_of(index) {
-            if let Some(session) = live.observed.sessions.save(rows, service) {
-                records.write(&Record::Service(&known.name, session))?;
-            }
-            if let Some(silence) = live.observed.sessions.silence(rows, service, now) {
-                records.write(&Record::Silence(&known.name, silence.0))?;
-            }
-        }
-    }
-    if let Some(SavedState {
-        counters: Some(counters),
-        verdicts,
-        ..
-    }) = earlier
-    {
-        for record in counters.missing_in(&fleet, verdicts.is_some()) {
-            records.write(&record)?;
-        }
-    }
-    records.flush()
-}
-
-/// Returns the buckets that are not empty, with their numbers.
-fn to_sparse(rtt: &RttHistogram) -> Vec<(u8, u32)> {
-    let buckets = (0..).zip(rtt.buckets);
-    buckets.filter(|&(_, pongs)| pongs > 0).collect()
-}
-
-/// Returns the histogram that [`to_sparse`] returned the buckets of.
+/// Returns the histogram of a [`Record::TargetRtt`].
 fn from_sparse(buckets: &[(u8, u32)], sum_ns: u64) -> RttHistogram {
     let mut rtt = RttHistogram {
         sum_ns,

@@ -3,7 +3,7 @@
 use std::{
     io,
     path::{Path, PathBuf},
-    sync::{Arc, Weak},
+    sync::{Arc, Mutex, PoisonError, Weak},
     time::{Duration, Instant},
 };
 
@@ -16,7 +16,9 @@ use heartprobe_storage::{
 };
 use tokio::time::sleep;
 
-use super::{SavedCounters, SavedState, SavedVerdicts, added::AddedTargets};
+use super::{
+    SavedCounters, SavedState, SavedVerdicts, added::AddedTargets, counters::SessionSaver,
+};
 
 /// How often verdicts are checked for changes.
 const VERDICTS_INTERVAL: Duration = Duration::from_secs(1);
@@ -46,7 +48,12 @@ const MESSAGES: Messages = Messages {
 };
 
 /// Writes one of the files.
-type Save = fn(&Exporter, Option<&SavedState>, &Path) -> io::Result<()>;
+trait Save: FnOnce(&Exporter, Option<&SavedState>, &Path) -> io::Result<()> + Send + 'static {}
+
+impl<F> Save for F where
+    F: FnOnce(&Exporter, Option<&SavedState>, &Path) -> io::Result<()> + Send + 'static
+{
+}
 
 /// Saves the state of a monitor.
 #[derive(Clone)]
@@ -101,6 +108,7 @@ impl StateSaver {
         // The first save comes early, to mark the counters of the last run as incomplete.
         let mut pause = VERDICTS_INTERVAL;
         let mut saved: Option<(Arc<Fleet>, AddedTargets)> = None;
+        let sessions = Arc::new(Mutex::new(SessionSaver::default()));
         loop {
             sleep(pause).await;
             let started = Instant::now();
@@ -118,12 +126,20 @@ impl StateSaver {
                 // If this fails, verdicts cannot be saved either, and that is logged.
                 let written = match added.clone() {
                     Some(added) => disk::in_background(Box::new(move || added.save(&folder))).await,
-                    None => self.save(SavedCounters::save).await,
+                    None => self.save_sessions(sessions.clone()).await,
                 };
                 saved = written.is_ok().then(|| (fleet, added.unwrap_or_default()));
             }
             pause = COUNTERS_INTERVAL.max(pause_after(started.elapsed(), COUNTERS_PAUSE));
         }
+    }
+
+    async fn save_sessions(&self, sessions: Arc<Mutex<SessionSaver>>) -> io::Result<()> {
+        let save = move |exporter: &Exporter, earlier: Option<&SavedState>, folder: &Path| {
+            let mut sessions = sessions.lock().unwrap_or_else(PoisonError::into_inner);
+            sessions.save(exporter, earlier, folder)
+        };
+        self.save(save).await
     }
 
     /// Saves the last state when the monitor ends. A disk that hangs does not keep it from that.
@@ -136,11 +152,11 @@ impl StateSaver {
         }
     }
 
-    async fn save(&self, save: Save) -> io::Result<()> {
+    async fn save(&self, save: impl Save) -> io::Result<()> {
         disk::in_background(self.writer(save)).await
     }
 
-    fn writer(&self, save: Save) -> Box<dyn FnOnce() -> io::Result<()> + Send> {
+    fn writer(&self, save: impl Save) -> Box<dyn FnOnce() -> io::Result<()> + Send> {
         let saver = self.clone();
         Box::new(move || {
             save(

@@ -1,3 +1,5 @@
+mod sessions;
+
 use std::{
     fs,
     sync::{Arc, LazyLock},

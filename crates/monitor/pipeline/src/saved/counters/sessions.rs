@@ -1,0 +1,133 @@
+//! Saves the sessions of services between two saves of all counters. Every heartbeat changes a
+//! session, so they are a [`Supplement`], which spares the disk.
+//!
+//! The content is a [`Record::Start`] and the number of targets in the fleet. The records of
+//! services follow, each after the position of its target among those of the counters, from 1.
+
+use std::{
+    io::{self, Write},
+    iter,
+    path::Path,
+    sync::{Arc, Weak},
+};
+
+use heartprobe_fleet::Fleet;
+use heartprobe_live::{exposition::Exporter, snapshot::Live};
+use heartprobe_os::clock;
+use heartprobe_storage::{
+    reading::Reading,
+    supplement::{Supplement, SupplementWriter},
+};
+
+use super::{
+    FILE, Record, SavedCounters, SavedState,
+    writer::{RecordWriter, service_records},
+};
+use crate::compat;
+
+pub(super) const FILES: Supplement = Supplement {
+    name: "sessions",
+    most_bytes: FILE.most_bytes,
+};
+
+/// Saves only the sessions where that is enough, and otherwise all counters.
+#[derive(Default)]
+pub struct SessionSaver(Option<Base>);
+
+/// The counters that are on disk.
+struct Base {
+    fleet: Weak<Fleet>,
+    /// See [`compat::digest_of_sessions`].
+    digest: u64,
+    writer: SupplementWriter,
+}
+
+impl SessionSaver {
+    /// Works like [`SavedCounters::save`].
+    pub fn save(
+        &mut self,
+        exporter: &Exporter,
+        earlier: Option<&SavedState>,
+        folder: &Path,
+    ) -> io::Result<()> {
+        let live = &exporter.live;
+        let fleet = live.fleet.load_full();
+        let digest = compat::digest_of_sessions(live, &fleet);
+        if let Some(base) = &mut self.0
+            && base.fleet.as_ptr() == Arc::as_ptr(&fleet)
+            && base.digest == digest
+            && base.writer.age_of_base() < compat::MAX_AGE_OF_BASE
+            && folder.join(FILE.name).exists()
+            && base.writer.write(&|file| write(live, &fleet, file)).is_ok()
+        {
+            return Ok(());
+        }
+        // If this fails, the earlier base is still on disk. If it saves a newer fleet, the next
+        // call sees that fleet too, and saves the counters again.
+        let time = SavedCounters::save(exporter, earlier, folder)?;
+        self.0 = Some(Base {
+            fleet: Arc::downgrade(&fleet),
+            digest,
+            writer: FILES.writer(folder, time),
+        });
+        Ok(())
+    }
+}
+
+fn write(live: &Live, fleet: &Fleet, file: &mut dyn Write) -> io::Result<()> {
+    let (mut records, now) = (RecordWriter::new(file), clock::monotonic());
+    let start = Record::start(clock::realtime(), false);
+    records.write(&(start, fleet.iter().count() as u32))?;
+    for ((target, _), position) in fleet.iter().zip(1_u32..) {
+        for record in service_records(live, fleet, target, now, false) {
+            records.write(&(position, record))?;
+        }
+    }
+    records.flush()
+}
+
+impl SavedCounters {
+    /// Takes in the sessions that a killed monitor has saved after these counters.
+    pub(super) async fn with_newer_sessions(self, folder: &Path) -> Self {
+        let Some(Record::Start {
+            time,
+            is_complete: false,
+            ..
+        }) = self.records().flatten().next()
+        else {
+            return self;
+        };
+        let (paths, folder) = (FILES.paths(folder), folder.to_owned());
+        let reading = Reading::start(paths.into(), move || FILES.read(&folder, time));
+        let sessions = reading.await.in_time().flatten();
+        let merged = sessions.and_then(|sessions| self.merge(&sessions));
+        merged.unwrap_or(self)
+    }
+
+    /// Returns `None` if the sessions do not fit these counters.
+    fn merge(&self, sessions: &[u8]) -> Option<Self> {
+        let ((start, targets), mut rest): ((Record<'_>, u32), _) =
+            postcard::take_from_bytes(sessions).ok()?;
+        let mut newer = iter::from_fn(|| {
+            let next: (u32, Record<'_>);
+            (next, rest) = postcard::take_from_bytes(rest).ok()?;
+            Some(next)
+        })
+        .peekable();
+        let mut merged = postcard::to_extend(&start, Vec::with_capacity(self.0.len())).ok()?;
+        let mut position = 0;
+        for record in self.records().flatten().skip(1) {
+            match record {
+                Record::Target(..) => position += 1,
+                // Further targets are those of unread lists, and their sessions do not change.
+                Record::Service(..) | Record::Silence(..) if position <= targets => continue,
+                _ => {}
+            }
+            merged = postcard::to_extend(&record, merged).ok()?;
+            while let Some((_, record)) = newer.next_if(|(target, _)| *target == position) {
+                merged = postcard::to_extend(&record, merged).ok()?;
+            }
+        }
+        (newer.next().is_none() && rest.is_empty()).then_some(Self(merged))
+    }
+}

@@ -1,0 +1,117 @@
+//! The sessions that are saved between two saves of all counters.
+
+use heartprobe_fleet::UnreadList;
+use heartprobe_verdicts::session::CarriedSilence;
+
+use super::*;
+use crate::saved::counters::SessionSaver;
+
+fn counters(folder: &Path) -> Vec<u8> {
+    fs::read(folder.join("counters.gz")).unwrap()
+}
+
+/// Returns the number of each service's newest beat, as the next run knows it.
+async fn restored(folder: &Path, names: &[&str]) -> Vec<u32> {
+    let run = Run::after(folder, &fleet(names)).await;
+    let observed = &run.live().observed;
+    let row = |service| (observed.sessions).row(observed.table.rows(), ServiceIndex(service));
+    let services = 0..names.len() as u32;
+    services.map(|index| row(index).newest_beat().seq).collect()
+}
+
+#[tokio::test]
+async fn routine_beats_survive_a_kill_without_a_new_file_of_counters() {
+    let storage = tempfile::tempdir().unwrap();
+    let folder = storage.path();
+    let (run, mut saver) = (Run::new(&fleet(&["a", "b", "c"])), SessionSaver::default());
+    run.beat(0, 1, clock::monotonic());
+    saver.save(&run.exporter, None, folder).unwrap();
+    let before = counters(folder);
+    for seq in 2..6 {
+        run.beat(0, seq, clock::monotonic());
+        run.beat(2, seq + 10, clock::monotonic());
+        saver.save(&run.exporter, None, folder).unwrap();
+        let expected = [seq + 10, seq, 0, 0];
+        assert_eq!(restored(folder, &["c", "a", "b", "new"]).await, expected);
+    }
+    assert_eq!(counters(folder), before);
+
+    // Another release saves the counters, and leaves the sessions as they are.
+    run.beat(0, 6, clock::monotonic());
+    SavedCounters::save(&run.exporter, None, folder).unwrap();
+    assert_eq!(restored(folder, &["a"]).await, [6]);
+    SavedCounters::save_complete(&run.exporter, None, folder).unwrap();
+    assert_eq!(fs::read_dir(folder).unwrap().count(), 1);
+}
+
+#[tokio::test]
+async fn sessions_follow_a_new_order_of_the_targets() {
+    let storage = tempfile::tempdir().unwrap();
+    let folder = storage.path();
+    let (run, mut saver) = (Run::new(&fleet(&["a", "b"])), SessionSaver::default());
+    saver.save(&run.exporter, None, folder).unwrap();
+    run.live().fleet.store(fleet(&["b", "a"]).into());
+    for seq in 1..3 {
+        run.beat(0, seq, clock::monotonic());
+        saver.save(&run.exporter, None, folder).unwrap();
+        assert_eq!(restored(folder, &["a", "b"]).await, [0, seq]);
+    }
+}
+
+#[tokio::test]
+async fn sessions_of_an_unread_list_are_carried_over() {
+    let storage = tempfile::tempdir().unwrap();
+    let folder = storage.path();
+    let first = Run::new(&fleet(&["a", "z"]));
+    first.beat(1, 7, clock::monotonic());
+    first.save(folder);
+    let earlier = SavedState::read(folder).await;
+    let mut without_z = fleet(&["a"]);
+    without_z.unread = Arc::new([UnreadList {
+        group: "b".into(),
+        source: "b.json".into(),
+        is_loading: true,
+    }]);
+    let (run, mut saver) = (Run::new(&without_z), SessionSaver::default());
+    for seq in 1..3 {
+        run.beat(0, seq, clock::monotonic());
+        saver.save(&run.exporter, Some(&earlier), folder).unwrap();
+        assert_eq!(restored(folder, &["a", "z"]).await, [seq, 7]);
+    }
+}
+
+#[test]
+fn counters_get_all_that_release_0_9_0_needs_to_judge_a_service() {
+    let storage = tempfile::tempdir().unwrap();
+    let folder = storage.path();
+    let mut fleet = fleet(&["often", "daily"]);
+    let daily = SessionPolicy {
+        timeout: 26 * 3_600 * SECOND,
+        interval: 24 * 3_600 * SECOND,
+        critical_after: 2,
+    };
+    let services = [
+        fleet.services[0].clone().unwrap(),
+        Service::new(TargetIndex(1), "daily".into(), [1, 7], daily),
+    ];
+    fleet.services = services.into_iter().map(Some).collect();
+    let (run, mut saver) = (Run::new(&fleet), SessionSaver::default());
+    saver.save(&run.exporter, None, folder).unwrap();
+    let mut is_rewritten = || {
+        let before = counters(folder);
+        saver.save(&run.exporter, None, folder).unwrap();
+        counters(folder) != before
+    };
+    let (sessions, often) = (&run.live().observed.sessions, ServiceIndex(0));
+    run.beat(0, 1, Moment(SECOND));
+    assert!(!is_rewritten());
+    run.beat(1, 1, Moment(SECOND));
+    assert!(is_rewritten(), "a daily beat");
+    sessions.set_state(often, State::Critical);
+    assert!(is_rewritten(), "a verdict");
+    sessions.set_silence(often, Some(CarriedSilence(SECOND)), Moment(2 * SECOND));
+    assert!(is_rewritten(), "a silence");
+    assert!(!is_rewritten());
+    run.beat(0, 2, Moment(3 * SECOND));
+    assert!(is_rewritten(), "its end");
+}
