@@ -1,5 +1,7 @@
 //! Saves incidents across restarts. A separate thread writes them, so a hanging disk delays an incident only briefly.
 
+mod open_file;
+
 use std::{
     io,
     path::{Path, PathBuf},
@@ -12,7 +14,7 @@ use heartprobe_incidents::{
     Changes, Incident, Release, SavedIncidents, Tracker, register::RegisterState,
 };
 use heartprobe_live::incidents::{RECENT, archive};
-use heartprobe_os::{supervisor, threads};
+use heartprobe_os::{clock, supervisor, threads};
 use heartprobe_storage::{
     failure_log::{FailureLog, Messages},
     file::{ReadError, SavedFile},
@@ -20,6 +22,7 @@ use heartprobe_storage::{
 };
 use serde::{Deserialize, Serialize, de::IgnoredAny};
 
+use self::open_file::{OpenFile, Outline};
 use super::{register_file, saved_paths::SavedPaths};
 use crate::compat;
 
@@ -48,6 +51,8 @@ const INTERVAL: Duration = Duration::from_secs(5);
 #[derive(Serialize)]
 pub struct OpenIncidents {
     format: u32,
+    /// When it was written, ns since the Unix epoch. Its supplement names it by this.
+    written: Option<u64>,
     /// See [`compat::readable_by`].
     pub readable_by: Release,
     #[serde(flatten)]
@@ -61,6 +66,7 @@ impl OpenIncidents {
         #[derive(Deserialize)]
         struct OtherFields {
             format: u32,
+            written: Option<u64>,
             readable_by: Option<Release>,
             jobs: Option<IgnoredAny>,
             #[serde(default)]
@@ -69,6 +75,7 @@ impl OpenIncidents {
 
         let OtherFields {
             format,
+            written,
             readable_by,
             jobs,
             paths,
@@ -76,6 +83,7 @@ impl OpenIncidents {
         let incidents = serde_json::from_slice(json).map_err(ReadError::Json)?;
         Ok(Self {
             format,
+            written,
             readable_by: compat::readable_by(readable_by, jobs.is_some()),
             incidents,
             paths,
@@ -105,7 +113,7 @@ impl IncidentReading {
         let paths = [FILE.name, register_file::NAME].map(|name| folder.join(name));
         let (folder, archive_folder) = (folder.to_owned(), folder.to_owned());
         let read_open = move || {
-            let mut open = FILE.read(&folder, |json| OpenIncidents::parse(&json));
+            let mut open = open_file::read(&folder);
             if let Some((open, register)) = open.as_mut().zip(register_file::read(&folder)) {
                 open.incidents.set_register(register);
             }
@@ -169,6 +177,8 @@ impl IncidentReading {
 struct Batch {
     register: RegisterState,
     open: OpenIncidents,
+    /// `None` in the last batch of a run.
+    outline: Option<Outline>,
     ended: Vec<Arc<Incident>>,
 }
 
@@ -200,15 +210,18 @@ impl IncidentStorage {
         let writer = Worker::start("incident-store", Duration::ZERO, move |inbox| {
             threads::yield_to_probers();
             let failures = FailureLog::new(&MESSAGES);
-            let mut journal = None;
+            let (mut file, mut journal) = (OpenFile::default(), None);
             for Batch {
                 register,
                 open,
+                outline,
                 mut ended,
             } in supervisor::messages(&inbox)
             {
                 let max_bytes = max_archive_bytes.get().copied().unwrap_or(u64::MAX);
-                let written = write(&folder, &open, &mut ended, max_bytes)
+                // After a crash in between, an incident that is in both files has ended.
+                let written = append_ended(&folder, open.readable_by, &mut ended, max_bytes)
+                    .and_then(|()| file.write(&folder, &open, outline))
                     .and_then(|()| register_file::write(&folder, &mut journal, &register));
                 failures.record(&folder, &written);
                 // The tracker may have ended.
@@ -248,7 +261,7 @@ impl IncidentStorage {
         } else {
             Duration::ZERO
         });
-        if Instant::now() >= self.due && self.begin(tracker, paths) {
+        if Instant::now() >= self.due && self.begin(tracker, paths, false) {
             self.due = Instant::now()
                 + if is_large {
                     LARGE_FLEET_INTERVAL
@@ -266,13 +279,13 @@ impl IncidentStorage {
         self.finish_write();
         // The next run continues the tracker's clock.
         self.saved = None;
-        if self.begin(tracker, paths) {
+        if self.begin(tracker, paths, true) {
             self.finish_write();
         }
     }
 
     /// Starts a write, unless one is in progress or nothing has changed.
-    fn begin(&mut self, tracker: &Tracker, paths: &dyn Fn() -> SavedPaths) -> bool {
+    fn begin(&mut self, tracker: &Tracker, paths: &dyn Fn() -> SavedPaths, is_last: bool) -> bool {
         if self.is_writing {
             return false;
         }
@@ -286,16 +299,19 @@ impl IncidentStorage {
         {
             return false;
         }
+        let outline = (!is_last).then(|| Outline::of(self.revision, &open));
         // Paths change with each ping, and the file must not keep the last of them.
         self.saved = paths.is_empty().then_some(open);
         self.is_writing = self.writer.send(Batch {
             register: tracker.register(),
             open: OpenIncidents {
                 format: FILE.format,
+                written: Some(clock::realtime()),
                 readable_by: self.readable_by,
                 incidents: tracker.save().for_release(self.readable_by),
                 paths,
             },
+            outline,
             ended: std::mem::take(&mut self.unsaved),
         });
         self.is_writing
@@ -328,21 +344,21 @@ impl IncidentStorage {
     }
 }
 
-/// Writes the ended incidents first, and clears them: after a crash in between, an incident that is in both files has ended.
-fn write(
+/// Appends the ended incidents to the archive, and clears them.
+fn append_ended(
     folder: &Path,
-    open: &OpenIncidents,
+    readable_by: Release,
     ended: &mut Vec<Arc<Incident>>,
     max_bytes: u64,
 ) -> io::Result<()> {
     if !ended.is_empty() {
         for incident in &mut *ended {
-            Arc::make_mut(incident).headline.downgrade(open.readable_by);
+            Arc::make_mut(incident).headline.downgrade(readable_by);
         }
         archive::append(folder, ended, max_bytes)?;
         ended.clear();
     }
-    FILE.replace_json(folder, open)
+    Ok(())
 }
 
 #[test]
