@@ -88,9 +88,10 @@ impl Files {
     ) -> Self {
         let (listings, changes) = watch::channel(Listings::new());
         let saved = SavedLists::new(folder);
-        let (old, kept) = (saved.clone(), wanted.to_vec());
+        let old = saved.clone();
+        old.set_followed(wanted);
         // Without a thread they are removed at the next start.
-        let _ = threads::spawn("saved-lists", move || old.keep_sources(&kept));
+        let _ = threads::spawn("saved-lists", move || old.remove_unfollowed());
         let mut files = Self {
             sources: Vec::new(),
             next_id: 0,
@@ -105,6 +106,7 @@ impl Files {
 
     /// Follows these sources from now on, and no others. What was read of one that stays remains until it has been read again.
     pub fn follow(&mut self, wanted: &[Arc<TargetSource>]) {
+        self.saved.set_followed(wanted);
         let mut known = BTreeMap::<_, Vec<_>>::new();
         for source in self.sources.drain(..).rev() {
             known.entry(source.wanted_id()).or_default().push(source);

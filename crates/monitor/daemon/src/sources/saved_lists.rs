@@ -7,7 +7,7 @@ use std::{
     fs,
     path::{Path, PathBuf},
     sync::{
-        Arc, Weak,
+        Arc, Mutex, MutexGuard, PoisonError, Weak,
         atomic::{AtomicBool, Ordering::Relaxed},
         mpsc,
     },
@@ -34,6 +34,8 @@ const MESSAGES: Messages = Messages {
 #[derive(Clone, Debug)]
 pub struct SavedLists {
     folder: Arc<Path>,
+    /// The names of the sources that the monitor follows.
+    sources: Arc<Mutex<HashSet<String>>>,
     failures: Arc<FailureLog>,
     is_damage_logged: Arc<AtomicBool>,
     /// Alive while the last read of [`Self::read_in_time`] hangs.
@@ -47,6 +49,7 @@ impl SavedLists {
     pub fn new(folder: &Path) -> Self {
         Self {
             folder: folder.into(),
+            sources: Arc::default(),
             failures: Arc::new(FailureLog::new(&MESSAGES)),
             is_damage_logged: Arc::default(),
             late_read: Weak::new(),
@@ -121,10 +124,22 @@ impl SavedLists {
         self.remove(|name| name.starts_with(&of_source) && !kept.contains(name));
     }
 
-    /// Removes the lists of all sources except these.
-    pub fn keep_sources(&self, sources: &[Arc<TargetSource>]) {
-        let kept: Vec<_> = sources.iter().map(|source| source_name(source)).collect();
-        self.remove(|name| !kept.iter().any(|kept| name.starts_with(kept)));
+    /// Sets the sources whose lists [`Self::remove_unfollowed`] keeps. It does not use the disk.
+    pub fn set_followed(&self, sources: &[Arc<TargetSource>]) {
+        *self.sources() = sources.iter().map(|source| source_name(source)).collect();
+    }
+
+    /// Removes the lists of all other sources. It asks again for each file, because a reload may
+    /// bring a source back while the disk is slow.
+    pub fn remove_unfollowed(&self) {
+        self.remove(|name| {
+            let source = name.split(['-', '.']).next().unwrap_or_default();
+            !self.sources().contains(source)
+        });
+    }
+
+    fn sources(&self) -> MutexGuard<'_, HashSet<String>> {
+        self.sources.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn remove(&self, is_old: impl Fn(&str) -> bool) {

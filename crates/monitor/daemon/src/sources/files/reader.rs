@@ -118,6 +118,8 @@ impl Reader {
         self.metrics
             .files
             .set_emptied(wanted.group(), self.id, Vec::new());
+        // Only now has this thread saved its last list.
+        self.saved.remove_unfollowed();
     }
 
     /// Sets which files there are, and forgets those that are gone.

@@ -172,6 +172,36 @@ async fn file_removed_before_a_start_has_no_targets() {
         .await;
 }
 
+#[tokio::test]
+async fn source_that_a_reload_removes_leaves_no_files() {
+    let mut followed = Followed::new(|folder| {
+        fs::create_dir(folder.join("t")).unwrap();
+        fs::write(folder.join("t/one.yml"), targets(1)).unwrap();
+    })
+    .await;
+    let folder = followed.folder.path();
+    let text = "groups: [{name: b, file_sd_configs: [{files: [t/one.yml]}]}]";
+    fs::write(folder.join("hp.yml"), text).unwrap();
+    let other = config::load(&folder.join("hp.yml"), &[]).unwrap().sources;
+    let names = || {
+        let files = fs::read_dir(folder.join("saved")).unwrap();
+        let mut names: Vec<_> = files.map(|file| file.unwrap().file_name()).collect();
+        names.sort();
+        names
+    };
+    until_saved(folder, 1).await;
+    let before = names();
+    let both = [&*followed.wanted, &*other].concat();
+    followed.files.follow(&both);
+    until_saved(folder, 2).await;
+    followed.files.follow(&followed.wanted);
+    let start = Instant::now();
+    while names() != before {
+        assert!(start.elapsed() < Duration::from_secs(20), "{:?}", names());
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+}
+
 /// As Kubernetes changes the files of a ConfigMap.
 #[tokio::test]
 async fn changed_symlink_is_noticed() {
