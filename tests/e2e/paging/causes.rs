@@ -4,7 +4,7 @@ use std::{fs, time::Duration};
 
 use heartprobe_tests::{
     browser::Browser,
-    daemon::{Daemon, folder, reflect},
+    daemon::{Daemon, folder, heartprobe, reflect},
     net::Net,
     require_root,
 };
@@ -119,4 +119,37 @@ fn group_is_named_only_if_the_name_is_ambiguous() {
         ));
     }
     assert_eq!(browser.log("browser"), [""; 0]);
+}
+
+#[test]
+fn ambiguous_parent_has_its_group_and_a_failed_host_shows_its_changes_first() {
+    require_root!("chromium", "chromedriver");
+    let net = Net::new();
+    let _reflector = reflect(&net.fleet);
+    let config = format!(
+        "{FAST}{GROUPS}  - {{name: apps, parents: [prod/sql-1], targets: [198.19.3.1]}}
+actions: [{{name: act, groups: [staging], states: [zombie], command: {{start: [/bin/true]}}}}]"
+    );
+    let files = folder();
+    let file = files.path().join("heartprobe.yml");
+    fs::write(&file, &config).unwrap();
+    let mut check = heartprobe();
+    let checked = check.args(["check-config", "--config.file"]).arg(&file);
+    let checked = String::from_utf8(checked.output().unwrap().stdout).unwrap();
+    assert!(checked.contains(": staging/sql-1, 198.19.2."), "{checked}");
+
+    let daemon = Daemon::run(&net.monitor, &config);
+    daemon.until("all hosts are up", WITHIN, |scrape| {
+        scrape.sum("heartprobe_targets", &[("state", "up")]) == 16
+    });
+    kill(&net, "198.19.1.1");
+    kill(&net, "198.19.3.1");
+    let browser = Browser::start(&net.monitor);
+    for (host, pattern) in [
+        ("apps/198.19.3.1", "behind prod.sql-1, which is dead"),
+        ("prod/sql-1", "Changes.*Last pings"),
+    ] {
+        browser.open(&format!("http://{}/targets/{host}", Daemon::web()));
+        browser.until(&format!("/{pattern}/s.test(document.body.innerText)"));
+    }
 }
