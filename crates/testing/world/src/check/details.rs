@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// The load balancer's file, and the monitor's record of a restart, follow within this time.
-const LAG: Seconds = 4;
+const LAG: Seconds = 5;
 
 pub fn check(truth: &Truth<'_>, alerts: &[Alert<'_>], record: &Record) -> Vec<Violation> {
     let mut found = Vec::new();
@@ -208,7 +208,18 @@ impl<'a> Details<'a> {
         };
         let samples =
             |hosts: &'a [Set]| hosts.iter().skip(self.now as usize).take(LAG as usize + 1);
-        let is_exact = self.message.is_start() && self.is_undisturbed();
+        // Between two writes in close succession, a drain can begin and end unseen.
+        let is_blind = |file: &[Set]| {
+            let changes = |from: Seconds| {
+                let mut steps = file.windows(2).skip(from as usize).take(LAG as usize);
+                steps.any(|pair| pair[0] != pair[1])
+            };
+            changes(self.now.saturating_sub(LAG)) && changes(self.now)
+        };
+        let is_exact = self.message.is_start()
+            && self.is_undisturbed()
+            && !is_blind(&self.record.backends)
+            && !is_blind(&self.record.drained);
         let drained = if is_exact {
             // `backends` does not show what only some monitors have dropped.
             let dropped = samples(&self.record.backends).fold(0, |all, serving| {
