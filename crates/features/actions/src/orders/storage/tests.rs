@@ -1,0 +1,176 @@
+use std::{
+    collections::VecDeque,
+    fs, thread,
+    time::{Instant, SystemTime},
+};
+
+use heartprobe_fleet::TargetId;
+use heartprobe_live::events::Subject;
+
+use super::{
+    folder::{file, list_files},
+    hold::{HELD, write_decision},
+    removed::{removed, targets},
+    *,
+};
+use crate::{ActionEvent, ActionPhase};
+
+#[test]
+fn orders_and_suspension_are_saved() {
+    let folder = tempfile::tempdir().unwrap();
+    let open = || ActionStorage::open(folder.path(), Arc::default()).unwrap();
+    let storage = open();
+    assert!(!storage.is_held() && storage.read("drain").is_none());
+    let until = |condition: &dyn Fn() -> bool| {
+        let start = Instant::now();
+        while !condition() {
+            assert!(start.elapsed() < Duration::from_secs(20));
+            thread::yield_now();
+        }
+    };
+    storage.write("drain".into(), b"[]".to_vec());
+    until(&|| folder.path().join("actions/drain.json").exists());
+    hold(folder.path(), true).unwrap();
+    until(&|| storage.is_held());
+    let again = open();
+    assert!(again.is_held());
+    assert_eq!(again.read("drain").unwrap(), b"[]");
+    hold(folder.path(), false).unwrap();
+    hold(folder.path(), false).unwrap();
+    until(&|| !again.is_held());
+}
+
+#[test]
+fn newer_kinds_are_saved_apart_and_an_unreadable_order_spoils_no_other() {
+    use heartprobe_incidents::IncidentKind::{Certificate, Down, Unwatched};
+    let orders = [Down, Certificate, Unwatched].map(crate::orders::topic::tests::orders);
+    for (release, visible) in [(Release::V0_2, 1), (Release::V0_3, 2)] {
+        let folder = tempfile::tempdir().unwrap();
+        let open = || {
+            ActionStorage::open(folder.path(), Arc::default())
+                .unwrap()
+                .readable_by(release)
+        };
+        open().write_orders("page".into(), &orders);
+        let actions = folder.path().join("actions");
+        assert_eq!(
+            removed(&actions, |_| false),
+            [("page".into(), orders[..visible].to_vec())]
+        );
+        let file = file(&actions, "page");
+        let text = fs::read_to_string(&file).unwrap();
+        fs::write(file, text.replacen('[', r#"[{"newest": "later"},"#, 1)).unwrap();
+        assert_eq!(open().read_orders("page"), orders);
+    }
+}
+
+#[test]
+fn removed_rule_is_found_by_what_it_still_does() {
+    let folder = tempfile::tempdir().unwrap();
+    let target = Subject::Target(TargetId {
+        group: "web".into(),
+        target: "a".into(),
+    });
+    let orders = TargetOrders {
+        newest: ActionEvent::new("drain", ActionPhase::Start, &target, SystemTime::now()),
+        waiting: VecDeque::new(),
+        at: 0,
+        seen: 0,
+        by: 0,
+        operator_state: crate::orders::shared_orders::AdminState::Ready,
+        accepted_by: None,
+        has_failed: false,
+    };
+    let orders = serde_json::to_vec(&[orders]).unwrap();
+    for (name, content) in [
+        ("drain.json", &*orders),
+        ("kept.json", &*orders),
+        ("done.json", b"[]"),
+        (HELD, b""),
+    ] {
+        fs::write(folder.path().join(name), content).unwrap();
+    }
+    let removed = removed(folder.path(), |rule| rule == "kept");
+    let removed: Vec<_> = removed
+        .iter()
+        .map(|(name, orders)| (&**name, targets(orders)))
+        .collect();
+    assert_eq!(removed, [("drain", "web a".to_owned())]);
+}
+
+#[test]
+fn new_decision_beats_a_file_from_the_future() {
+    let folder = tempfile::tempdir().unwrap();
+    let actions = folder.path().join("actions");
+    fs::create_dir(&actions).unwrap();
+    let mut ahead = Hold::default().followed_by(false);
+    ahead.at += 3_600_000;
+    write_decision(&actions, ahead).unwrap();
+    assert!(hold(folder.path(), true).unwrap());
+    assert!(!hold(folder.path(), false).unwrap());
+}
+
+#[tokio::test]
+async fn orders_that_were_queued_while_the_folder_was_unread_replace_no_stored_ones() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut storage = ActionStorage::open(folder.path(), Arc::default()).unwrap();
+    let actions = folder.path().join("actions");
+    for name in ["page", "removed"] {
+        fs::write(file(&actions, name), "old").unwrap();
+    }
+    let (stored, (disk, answer)) = (read_files(&actions), mpsc::channel::<()>());
+    let read = move || {
+        let _ = answer.recv();
+        (stored, Hold::default())
+    };
+    storage.reading = Reading::start(vec![actions.clone()], read).await;
+    storage.write("page".into(), b"new".to_vec());
+    storage.write("removed".into(), Vec::new());
+    drop(disk);
+    let merge = |storage: &ActionStorage| {
+        let merged = [storage.read("page").unwrap(), b" new".to_vec()].concat();
+        storage.write("page".into(), merged);
+    };
+    let start = Instant::now();
+    let content = |name| fs::read_to_string(file(&actions, name)).unwrap();
+    while content("page") == "old" {
+        assert!(start.elapsed() < Duration::from_secs(20));
+        storage.finish_reading(merge);
+        thread::yield_now();
+    }
+    drop(storage);
+    assert_eq!(["page", "removed"].map(content), ["old new", "old"]);
+}
+
+#[test]
+fn folder_that_cannot_be_listed_is_not_empty() {
+    let folder = tempfile::tempdir().unwrap();
+    let actions = folder.path().join("actions");
+    // A loop of links stands in for a failing disk.
+    std::os::unix::fs::symlink(&actions, &actions).unwrap();
+    list_files(&actions).unwrap_err();
+    fs::remove_file(&actions).unwrap();
+    fs::write(&actions, "").unwrap();
+    for unusable in [actions.join("below"), actions] {
+        assert!(list_files(&unusable).unwrap().is_empty());
+    }
+}
+
+#[test]
+fn failed_write_is_repeated() {
+    let folder = tempfile::tempdir().unwrap();
+    let state = StorageState::default();
+    let obstacle = file(folder.path(), "drain");
+    fs::create_dir(&obstacle).unwrap();
+    state.changed().insert("drain".into(), b"[]".to_vec());
+    state.write_changed(folder.path()).unwrap_err();
+    fs::remove_dir(&obstacle).unwrap();
+    state.write_changed(folder.path()).unwrap();
+    assert_eq!(fs::read(&obstacle).unwrap(), b"[]");
+    for _ in 0..2 {
+        state.changed().insert("drain".into(), Vec::new());
+        state.write_changed(folder.path()).unwrap();
+        assert!(!obstacle.exists());
+    }
+    assert!(state.changed().is_empty());
+}
