@@ -3,10 +3,12 @@
 mod folder;
 mod hold;
 mod removed;
+mod rule_files;
 #[cfg(test)]
 mod tests;
 
 use std::{
+    collections::HashMap,
     io,
     path::Path,
     sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc},
@@ -18,13 +20,12 @@ use heartprobe_incidents::Release;
 use heartprobe_live::maintenance::{Hold, Maintenance};
 use heartprobe_os::supervisor;
 use heartprobe_storage::reading::Reading;
-use serde::Deserialize as _;
-use serde_json::{Value, json};
 
 pub use self::hold::hold;
 use self::{
     folder::{Files, StorageState, read_files},
     hold::decided,
+    rule_files::{LaterFile, StoredOrders},
 };
 pub(crate) use self::{
     hold::save_hold,
@@ -53,6 +54,8 @@ pub struct ActionStorage {
     readable_by: Release,
     /// The latest content of each file, so that a reload does not wait for the disk.
     files: Mutex<Files>,
+    /// What the second file of each running rule holds.
+    later_files: Mutex<HashMap<Arc<str>, LaterFile>>,
     reading: Reading<(Files, Hold)>,
 }
 
@@ -85,6 +88,7 @@ impl ActionStorage {
             flush: None,
             readable_by: Release::default(),
             files: Mutex::new(files.unwrap_or_default()),
+            later_files: Mutex::default(),
             reading,
         })
     }
@@ -123,48 +127,39 @@ impl ActionStorage {
         self.maintenance.hold().is_held
     }
 
+    fn later_files(&self) -> MutexGuard<'_, HashMap<Arc<str>, LaterFile>> {
+        (self.later_files.lock()).unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn stored(&self, rule: &str) -> StoredOrders {
+        let (main, later) = (self.read(rule), self.read(&later(rule)));
+        StoredOrders::parse(main.as_deref(), later.as_deref())
+    }
+
     /// Returns the saved orders of a rule. Unreadable orders are logged and skipped.
     pub(crate) fn read_orders(&self, rule: &str) -> Vec<TargetOrders> {
-        let mut failure = None;
-        let mut orders = Vec::new();
-        for text in [rule, &later(rule)]
-            .iter()
-            .filter_map(|name| self.read(name))
-        {
-            let items = serde_json::from_slice(&text).and_then(|mut content: Value| {
-                let list = content.get_mut("orders").map(Value::take);
-                Vec::<Value>::deserialize(list.unwrap_or(content))
-            });
-            for item in items
-                .map_err(|error| failure = Some(error))
-                .unwrap_or_default()
-            {
-                orders.extend(
-                    TargetOrders::deserialize(&item).map_err(|error| failure = Some(error)),
-                );
-            }
-        }
-        if let Some(error) = failure {
+        let stored = self.stored(rule);
+        if let Some(error) = stored.failure {
             tracing::warn!(
                 rule,
                 "action {rule}: cannot read what it did before: {error}; it starts without that"
             );
         }
-        orders
+        self.later_files().insert(rule.into(), stored.later);
+        stored.orders
     }
 
     /// Replaces the orders that are saved under this name, without waiting for the disk.
     pub(crate) fn write_orders(&self, name: Arc<str>, orders: &[TargetOrders]) {
-        let (known, newer): (Vec<_>, Vec<_>) =
-            (orders.iter()).partition(|orders| orders.is_readable_by(self.readable_by));
-        // In an object, because a bare list would be taken for the orders of a removed rule.
-        let newer = (!newer.is_empty()).then(|| json!({"orders": newer}).to_string());
-        self.write(later(&name), newer.unwrap_or_default().into_bytes());
-        // Texts and numbers alone always have a JSON form.
-        let known = serde_json::to_vec(&known)
-            .ok()
-            .filter(|_| !known.is_empty());
-        self.write(name, known.unwrap_or_default());
+        let mut later_file = self.later_files().remove(&name).unwrap_or_default();
+        let (main, changed) = later_file.divide(orders, self.readable_by);
+        if !orders.is_empty() {
+            self.later_files().insert(name.clone(), later_file);
+        }
+        if let Some(content) = changed {
+            self.write(later(&name), content);
+        }
+        self.write(name, main);
     }
 
     /// Waits until the pending orders are written, unless the last flush still hangs.

@@ -113,7 +113,8 @@ impl StorageState {
         }
         let changed = std::mem::take(&mut *self.changed());
         let mut result = Ok(());
-        for (name, orders) in changed {
+        // Finished orders must reach `RULE.later.json` before they leave `RULE.json`.
+        for (name, orders) in changed.into_iter().rev() {
             let file = file(folder, &name);
             let written = match &*orders {
                 [] => remove(&file),

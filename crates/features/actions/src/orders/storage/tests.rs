@@ -174,3 +174,74 @@ fn failed_write_is_repeated() {
     }
     assert!(state.changed().is_empty());
 }
+
+/// Returns the delivered order of the rule `drain` for a host, at a second.
+fn delivered(host: usize, action: ActionPhase, second: u64) -> TargetOrders {
+    let target = Subject::Target(TargetId {
+        group: "web".into(),
+        target: host.to_string().into(),
+    });
+    let time = SystemTime::UNIX_EPOCH + Duration::from_secs(second);
+    let newest = ActionEvent::new("drain", action, &target, time);
+    serde_json::from_value(serde_json::json!({"newest": newest, "waiting": []})).unwrap()
+}
+
+#[test]
+fn finished_orders_are_rewritten_only_in_batches_and_none_is_lost() {
+    use super::rule_files::MAX_RECENT;
+
+    let folder = tempfile::tempdir().unwrap();
+    let open = || ActionStorage::open(folder.path(), Arc::default()).unwrap();
+    let mut orders: Vec<_> = (0..100)
+        .map(|host| delivered(host, ActionPhase::End, 0))
+        .collect();
+    // So 0.9.0 leaves them.
+    open().write("drain".into(), serde_json::to_vec(&orders).unwrap());
+    let (mut rewrites, mut last) = (0, None);
+    for outage in 1..=2 * MAX_RECENT as u64 {
+        for action in [ActionPhase::Start, ActionPhase::End] {
+            let storage = open();
+            storage.read_orders("drain");
+            let host = orders.remove(0).newest.target.parse().unwrap();
+            orders.push(delivered(host, action, outage));
+            if action == ActionPhase::Start {
+                orders.rotate_right(1);
+            }
+            storage.write_orders("drain".into(), &orders);
+            drop(storage);
+            let storage = open();
+            let stored = storage.read_orders("drain");
+            assert!(stored.len() == 100 && orders.iter().all(|one| stored.contains(one)));
+            let main = StoredOrders::parse(storage.read("drain").as_deref(), None);
+            assert!(main.orders.len() <= MAX_RECENT + 1);
+            let later = storage.read("drain.later");
+            rewrites += usize::from(std::mem::replace(&mut last, later) != last);
+        }
+    }
+    assert_eq!(rewrites, 2);
+    open().write_orders("drain".into(), &[]);
+    assert_eq!(
+        fs::read_dir(folder.path().join("actions")).unwrap().count(),
+        0
+    );
+}
+
+#[test]
+fn finished_order_keeps_only_what_ends_its_alert() {
+    let mut incident = heartprobe_live::testing::incident("a");
+    (incident.recovered, incident.headline.ended) = (Some(1), Some(2));
+    let mut newest = crate::incident_event("page", ActionPhase::End, (&incident).into(), false);
+    let body = |event: &ActionEvent| {
+        let format = crate::MessageFormat::Alertmanager;
+        format.body(std::slice::from_ref(event), SystemTime::UNIX_EPOCH)
+    };
+    let expected = body(&newest).unwrap();
+    newest.incident.as_mut().unwrap().output = Some("a long output".into());
+    let orders = serde_json::json!({"newest": newest, "waiting": []});
+    let folder = tempfile::tempdir().unwrap();
+    let storage = ActionStorage::open(folder.path(), Arc::default()).unwrap();
+    storage.write_orders("page".into(), &[serde_json::from_value(orders).unwrap()]);
+    let stored = storage.read_orders("page");
+    assert!(stored[0].is_final());
+    assert_eq!(body(&stored[0].newest).unwrap(), expected);
+}

@@ -1,0 +1,154 @@
+//! Divides the orders of a rule between its two files, so that a change rewrites few of them.
+//!
+//! `RULE.json` has the unfinished orders and the latest finished ones. These move in batches to
+//! `RULE.later.json`, which also has the kinds of incidents that an older release cannot parse.
+//! A journal would write less, but 0.9.0 reads only these two files, and must know after a
+//! downgrade which messages and commands are finished.
+
+use std::{borrow::Cow, collections::HashSet};
+
+use heartprobe_incidents::{Evidence, Release};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::orders::shared_orders::TargetOrders;
+
+/// How many finished orders stay in `RULE.json`, which an outage rewrites about three times. With a
+/// full `RULE.later.json`, this number writes least.
+pub(super) const MAX_RECENT: usize = 25;
+
+/// What `RULE.later.json` holds.
+#[derive(Debug, Default)]
+pub(super) struct LaterFile {
+    /// The ids of its finished orders.
+    finished: HashSet<String>,
+    /// Its unfinished orders; `None` if the content is unknown or partly unreadable.
+    unfinished: Option<Vec<TargetOrders>>,
+}
+
+/// An object, because a bare list would be taken for the orders of a removed rule.
+#[derive(Serialize, Deserialize)]
+struct LaterContent<O> {
+    orders: Vec<O>,
+}
+
+impl LaterFile {
+    /// Returns the content of `RULE.json`, and that of this file if it must change. Empty content
+    /// stands for no file.
+    pub fn divide(
+        &mut self,
+        orders: &[TargetOrders],
+        release: Release,
+    ) -> (Vec<u8>, Option<Vec<u8>>) {
+        let (finished, unfinished): (Vec<_>, Vec<_>) =
+            orders.iter().partition(|orders| orders.is_done());
+        let is_readable = |orders: &&TargetOrders| orders.is_readable_by(release);
+        let (mut main, newer): (Vec<_>, Vec<_>) = unfinished.into_iter().partition(is_readable);
+        let recent = finished.iter().copied();
+        let recent: Vec<_> = recent
+            .filter(|orders| !self.finished.contains(&orders.newest.id))
+            .collect();
+        let is_unchanged = recent.len() <= MAX_RECENT
+            && recent.iter().all(is_readable)
+            && (!finished.is_empty() || self.finished.is_empty())
+            && (self.unfinished.as_ref())
+                .is_some_and(|known| known.iter().eq(newer.iter().copied()));
+        if is_unchanged {
+            main.extend(recent);
+            return (encode_main(&main), None);
+        }
+        let ids = finished.iter().map(|orders| orders.newest.id.clone());
+        self.finished = ids.collect();
+        self.unfinished = Some(newer.iter().copied().cloned().collect());
+        let orders: Vec<_> = finished.into_iter().chain(newer).map(to_stored).collect();
+        let content = (!orders.is_empty()).then(|| encode(&LaterContent { orders }));
+        (encode_main(&main), Some(content.unwrap_or_default()))
+    }
+}
+
+fn encode(content: &impl Serialize) -> Vec<u8> {
+    // Texts and numbers alone always have a JSON form.
+    serde_json::to_vec(content).unwrap_or_default()
+}
+
+fn encode_main(orders: &[&TargetOrders]) -> Vec<u8> {
+    let orders: Vec<_> = orders.iter().copied().map(to_stored).collect();
+    if orders.is_empty() {
+        Vec::new()
+    } else {
+        encode(&orders)
+    }
+}
+
+/// Drops the details of a finished order's incident. The rest must stay: a monitor whose start is
+/// still under way sends this end after it, and the receiver must recognize the alert.
+fn to_stored(orders: &TargetOrders) -> Cow<'_, TargetOrders> {
+    let mut orders = Cow::Borrowed(orders);
+    if orders.is_done()
+        && let Some(notice) = &mut orders.to_mut().newest.incident
+    {
+        let report = &mut notice.report;
+        (notice.output, report.lasting_summary) = (None, None);
+        (report.check, report.tried) = (None, None);
+        (report.follows, report.successors) = (Vec::new(), Vec::new());
+        (report.times, report.reason) = (Vec::new(), String::new());
+        report.evidence = Evidence::default();
+    }
+    orders
+}
+
+/// The content of a rule's two files.
+pub(super) struct StoredOrders {
+    /// The long finished ones first, because those are the first to be evicted.
+    pub orders: Vec<TargetOrders>,
+    pub later: LaterFile,
+    /// Why some orders are missing.
+    pub failure: Option<serde_json::Error>,
+}
+
+impl StoredOrders {
+    pub fn parse(main: Option<&[u8]>, later: Option<&[u8]>) -> Self {
+        let mut failure = None;
+        let later = parse_file(later, &mut failure);
+        let (mut orders, unfinished): (Vec<_>, Vec<_>) =
+            later.into_iter().partition(TargetOrders::is_done);
+        let finished = orders.iter().map(|orders| orders.newest.id.clone());
+        let later = LaterFile {
+            finished: finished.collect(),
+            unfinished: failure.is_none().then(|| unfinished.clone()),
+        };
+        let main = parse_file(main, &mut failure);
+        // A host keeps its old end in the second file while it fails again.
+        let current: HashSet<_> = main.iter().map(|orders| orders.newest.subject()).collect();
+        orders.retain(|orders| !current.contains(&orders.newest.subject()));
+        orders.extend(main.into_iter().chain(unfinished));
+        Self {
+            orders,
+            later,
+            failure,
+        }
+    }
+}
+
+/// Returns the readable orders of a file.
+fn parse_file(text: Option<&[u8]>, failure: &mut Option<serde_json::Error>) -> Vec<TargetOrders> {
+    let Some(text) = text else {
+        return Vec::new();
+    };
+    // Untyped JSON takes far more memory, so it is only the last resort.
+    let whole = serde_json::from_slice(text)
+        .or_else(|_| serde_json::from_slice(text).map(|LaterContent { orders }| orders));
+    if let Ok(orders) = whole {
+        return orders;
+    }
+    let items = serde_json::from_slice(text).and_then(|mut content: Value| {
+        let list = content.get_mut("orders").map(Value::take);
+        Vec::<Value>::deserialize(list.unwrap_or(content))
+    });
+    let items = items.map_err(|error| *failure = Some(error));
+    let orders = items.unwrap_or_default().into_iter().filter_map(|item| {
+        let orders = TargetOrders::deserialize(item);
+        orders.map_err(|error| *failure = Some(error)).ok()
+    });
+    orders.collect()
+}
