@@ -106,7 +106,7 @@ impl Extension for ActionHooks {
             id: record.id,
             target: record.target.clone(),
             service: record.service.clone(),
-            rule: record.rule.clone(),
+            rule: record.rule.to_string(),
             method: record.method,
             step: record.step,
             text: record.text(),

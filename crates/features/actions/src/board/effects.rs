@@ -152,7 +152,7 @@ fn service_of(subject: &Subject) -> Option<&str> {
 
 fn effect_of(attempts: &Attempts<'_>) -> ActionEffect {
     ActionEffect {
-        rule: attempts.first.rule.clone(),
+        rule: attempts.first.rule.to_string(),
         service: attempts.first.service.clone(),
         effect: if attempts.has_failed() {
             EffectKind::Failed

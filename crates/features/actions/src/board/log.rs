@@ -43,7 +43,7 @@ impl ActionLog {
     }
 
     /// Adds a record, unless the log has it already or has no room for one that is so old.
-    pub fn add(&self, record: ActionRecord) {
+    pub fn add(&self, mut record: ActionRecord) {
         let (mut records, key) = (self.records(), record.target.key());
         if record.method == ActionMethod::Unknown
             || record.step == ActionStep::Unknown
@@ -51,9 +51,42 @@ impl ActionLog {
         {
             return;
         }
-        let number = *self.last.borrow() + 1;
+        let mut known = records.by_target.get(&key).into_iter().flatten();
+        if let Some((_, earlier)) = known.rfind(|(_, earlier)| earlier.is_of_same_action(&record)) {
+            record.share_names(earlier);
+        }
+        let number = self.newest() + 1;
         records.insert(key, number, record.into());
         self.last.send_replace(number);
+    }
+
+    /// Adds the records of another log. Returns whether they keep their numbers of arrival, as they
+    /// do if this log has had none.
+    pub fn merge(&self, other: &Self) -> bool {
+        let (theirs, mut records) = (std::mem::take(&mut *other.records()), self.records());
+        if self.newest() == 0 {
+            *records = theirs;
+            self.last.send_replace(other.newest());
+            return true;
+        }
+        drop(records);
+        for record in theirs.arrivals.into_values() {
+            self.add(Arc::unwrap_or_clone(record));
+        }
+        false
+    }
+
+    /// Returns the number of the newest arrival.
+    pub fn newest(&self) -> u64 {
+        *self.last.borrow()
+    }
+
+    /// Returns all records with their numbers, in the order of arrival.
+    pub fn numbered(&self) -> Vec<(u64, Arc<ActionRecord>)> {
+        let records = self.records();
+        let all = records.arrivals.iter();
+        all.map(|(&number, record)| (number, record.clone()))
+            .collect()
     }
 
     /// Follows the number of the newest arrival.

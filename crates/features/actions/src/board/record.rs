@@ -1,6 +1,8 @@
 //! One step of an action. Records are stored and sent to other monitors: add fields with a default,
 //! and rename none.
 
+use std::sync::Arc;
+
 use heartprobe_fleet::TargetId;
 use heartprobe_live::action_reports::{ActionMethod, ActionStep};
 use serde::{Deserialize, Serialize};
@@ -19,10 +21,11 @@ pub struct ActionRecord {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service: Option<String>,
     /// For the drain of a whole host: the services that decide about it, if the rule names any.
-    #[serde(default, skip_serializing_if = "<[_]>::is_empty")]
-    pub deciding_services: Box<[Box<str>]>,
+    #[serde(default, skip_serializing_if = "<[_]>::is_empty", with = "shared")]
+    pub deciding_services: Arc<[Box<str>]>,
     /// The name of the rule, or `on_failure` for an agent.
-    pub rule: String,
+    #[serde(with = "shared")]
+    pub rule: Arc<str>,
     /// How it acts.
     pub method: ActionMethod,
     /// What happened.
@@ -45,6 +48,15 @@ impl ActionRecord {
     pub fn is_of_same_action(&self, other: &Self) -> bool {
         (&self.target, &self.service, &self.rule, self.method)
             == (&other.target, &other.service, &other.rule, other.method)
+    }
+
+    /// Shares the names of an earlier step of the same action, to save memory.
+    pub fn share_names(&mut self, earlier: &Self) {
+        self.target.clone_from(&earlier.target);
+        self.rule.clone_from(&earlier.rule);
+        if self.deciding_services == earlier.deciding_services {
+            self.deciding_services = earlier.deciding_services.clone();
+        }
     }
 
     /// Says what happened, without naming the host or the service.
@@ -71,5 +83,29 @@ impl ActionRecord {
         let error = self.error.iter().map(|error| format!(": {error}"));
         let output = self.output.iter().map(|output| format!(" ({output})"));
         [text].into_iter().chain(error).chain(output).collect()
+    }
+}
+
+/// Stores the content of an [`Arc`].
+mod shared {
+    use std::sync::Arc;
+
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    pub fn serialize<T, S>(value: &Arc<T>, to: S) -> Result<S::Ok, S::Error>
+    where
+        T: Serialize + ?Sized,
+        S: Serializer,
+    {
+        T::serialize(value, to)
+    }
+
+    pub fn deserialize<'de, T, D>(from: D) -> Result<Arc<T>, D::Error>
+    where
+        T: ?Sized,
+        Box<T>: Deserialize<'de>,
+        D: Deserializer<'de>,
+    {
+        Box::<T>::deserialize(from).map(Arc::from)
     }
 }

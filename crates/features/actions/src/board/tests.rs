@@ -43,8 +43,8 @@ fn record(name: &str, second: i64, method: ActionMethod, step: ActionStep) -> Ac
         time: SINCE.saturating_add_signed(1_000 * second),
         target: host(name),
         service: (method == AgentRestart).then(|| "app".to_owned()),
-        deciding_services: Box::default(),
-        rule: rule.to_owned(),
+        deciding_services: [].into(),
+        rule: rule.into(),
         method,
         step,
         error: (step == Failed && method != AgentRestart).then(|| "exit 255".to_owned()),
@@ -246,7 +246,7 @@ fn page_mentions_the_drains_of_several_rules_once() {
     let board = board(&[(1, Drain, Started)]);
     let add = |name: &str, second: i64, rule: &str, step: ActionStep| {
         board.log.add(ActionRecord {
-            rule: rule.to_owned(),
+            rule: rule.into(),
             ..record(name, second, Drain, step)
         });
     };

@@ -53,7 +53,7 @@ impl TimelineRow<'_> {
         };
         IncidentAction {
             time: rfc3339(first.time),
-            rule: first.rule.clone(),
+            rule: first.rule.to_string(),
             method: first.method,
             step: first.step,
             hosts: self.hosts.len() as u32,

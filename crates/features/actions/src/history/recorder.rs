@@ -3,7 +3,7 @@
 //! A drain is recorded when the rule decides, because most load balancers ask and get no order.
 //! Commands and webhooks are recorded when an attempt begins.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::Arc};
 
 use heartprobe_live::{
     action_reports::{ActionMethod, ActionStep},
@@ -136,9 +136,9 @@ impl<'a> RuleRecorder<'a> {
             },
             deciding_services: match subject {
                 Subject::Target(_) => self.rule.scope.services.as_slice().into(),
-                Subject::Service(_) => Box::default(),
+                Subject::Service(_) => Arc::default(),
             },
-            rule: rule.to_string(),
+            rule: rule.clone(),
             method: self.rule.action.method(),
             step,
             error: None,
@@ -173,8 +173,8 @@ pub fn of_agent(restart: AgentRestart) -> ActionRecord {
         time: restart.time,
         target: restart.service.target,
         service: Some(service),
-        deciding_services: Box::default(),
-        rule: "on_failure".to_owned(),
+        deciding_services: Arc::default(),
+        rule: "on_failure".into(),
         method: ActionMethod::AgentRestart,
         step,
         error: None,
