@@ -21,17 +21,19 @@ use heartprobe_storage::reading::Reading;
 use heartprobe_web::Routes;
 use tokio::task::JoinSet;
 
-use self::topic::SharedActions;
-use crate::board::{ActionBoard, record::ActionRecord};
+use self::{
+    storage::{HistoryStorage, SavedSteps},
+    topic::SharedActions,
+};
+use crate::board::ActionBoard;
 
 /// The feature.
 #[derive(Default)]
 pub struct ActionHistory {
     board: Arc<ActionBoard>,
     folder: Option<PathBuf>,
-    saved: Reading<Vec<ActionRecord>>,
-    /// The number of the last record that was read from the disk.
-    restored: u64,
+    saved: Reading<SavedSteps>,
+    storage: Option<HistoryStorage>,
     tasks: JoinSet<()>,
 }
 
@@ -50,19 +52,23 @@ impl Feature for ActionHistory {
 
     fn attach(&mut self, live: &Live, _config: &FeatureConfig) -> Option<Arc<dyn Topic>> {
         self.board = ActionBoard::attach(live);
-        self.saved.poll(|saved| restore(&self.board, saved));
-        self.restored = *self.board.log.follow().borrow();
+        if let Some(folder) = self.folder.take() {
+            let storage = HistoryStorage::new(self.board.clone(), folder);
+            self.saved.poll(|saved| storage.restore(saved));
+            self.storage = Some(storage);
+        }
         Some(Arc::new(SharedActions(self.board.clone())))
     }
 
     fn start(&mut self, monitor: &MonitorHandle, _: &FeatureConfig) -> anyhow::Result<Routes> {
         let restarts = monitor.live.extensions.board();
         let record = record_restarts(restarts, self.board.clone());
-        let (board, late) = (self.board.clone(), std::mem::take(&mut self.saved));
-        let keep = storage::keep(self.board.clone(), self.folder.clone(), self.restored);
+        let (storage, late) = (self.storage.clone(), std::mem::take(&mut self.saved));
         let keep = async move {
-            late.finish(|saved| restore(&board, saved)).await;
-            keep.await;
+            if let Some(storage) = storage {
+                late.finish(|saved| storage.restore(saved)).await;
+                storage.keep().await;
+            }
         };
         let both = async move { _ = tokio::join!(record, keep) };
         self.tasks
@@ -72,18 +78,11 @@ impl Feature for ActionHistory {
 
     fn stop(&mut self) -> LocalBoxFuture<'_, ()> {
         self.tasks.abort_all();
-        let has_changed = *self.board.log.follow().borrow() != self.restored;
         Box::pin(async move {
-            if let Some(folder) = self.folder.take().filter(|_| has_changed) {
-                storage::save_last(&self.board, folder).await;
+            if let Some(storage) = self.storage.take() {
+                storage.save_last().await;
             }
         })
-    }
-}
-
-fn restore(board: &ActionBoard, saved: Vec<ActionRecord>) {
-    for record in saved {
-        board.log.add(record);
     }
 }
 

@@ -1,30 +1,27 @@
 //! Keeps the log of actions over a restart.
 
+mod compat;
+mod step_file;
+#[cfg(test)]
+mod tests;
+
 use std::{
     io,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
+use heartprobe_os::memory;
 use heartprobe_storage::{
     disk,
     failure_log::{FailureLog, Messages},
-    file::SavedFile,
     reading::Reading,
 };
-use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
-use crate::board::{ActionBoard, record::ActionRecord};
-
-const FILE: SavedFile = SavedFile {
-    name: "action-history.json.gz",
-    content: "history of actions",
-    loss: "hosts and incidents no longer show their earlier actions",
-    format: 1,
-    most_bytes: 256 << 20,
-};
+use self::step_file::StepFile;
+use crate::board::{ActionBoard, log::ActionLog};
 
 const MESSAGES: Messages = Messages {
     failure: "cannot save the history of actions in",
@@ -38,63 +35,104 @@ const MIN_PAUSE: Duration = Duration::from_millis(500);
 /// The time between two attempts while the disk fails.
 const RETRY: Duration = Duration::from_secs(10);
 
-#[derive(Serialize, Deserialize)]
-struct SavedActions<R> {
-    format: u32,
-    records: Vec<R>,
+/// What earlier runs have saved.
+pub struct SavedSteps {
+    log: ActionLog,
+    written: Written,
 }
 
-/// Reads the records of earlier runs, oldest first.
-pub async fn read(folder: &Path) -> Reading<Vec<ActionRecord>> {
-    let (paths, folder) = (vec![folder.join(FILE.name)], folder.to_owned());
+/// What the files hold.
+#[derive(Default)]
+struct Written {
+    steps: StepFile,
+    /// The number of the newest record in the copy for 0.9.0.
+    copied: u64,
+}
+
+/// Reads the records of earlier runs.
+pub async fn read(folder: &Path) -> Reading<SavedSteps> {
+    let paths = [step_file::NAME, compat::FILE.name].map(|name| folder.join(name));
+    let folder = folder.to_owned();
     let read = move || {
-        let saved = FILE.read(&folder, |json| {
-            FILE.parse_json(&json, |saved: &SavedActions<ActionRecord>| saved.format)
-        });
-        saved.map(|saved| saved.records).unwrap_or_default()
+        let log = ActionLog::default();
+        let steps = StepFile::read(&folder, &log);
+        let is_copied = compat::merge_copy(&folder, &log);
+        let copied = if is_copied { log.newest() } else { 0 };
+        memory::trim();
+        let written = Written { steps, copied };
+        SavedSteps { log, written }
     };
-    Reading::start(paths, read).await
+    Reading::start(paths.into(), read).await
 }
 
-/// Returns a function that writes the current records. It needs no lock, so it may run at a low
-/// priority.
-fn writer(board: &ActionBoard, folder: PathBuf) -> impl FnOnce() -> io::Result<()> + use<> {
-    let records = board.log.within((0, 0)..(u64::MAX, u64::MAX));
-    move || {
-        let saved = SavedActions {
-            format: FILE.format,
-            records: records.iter().map(|(_, record)| &**record).collect(),
-        };
-        FILE.replace_json(&folder, &saved)
-    }
+/// Saves the log of a board.
+#[derive(Clone)]
+pub struct HistoryStorage {
+    board: Arc<ActionBoard>,
+    folder: PathBuf,
+    /// Locked during a write, because one may still be under way when the monitor stops.
+    written: Arc<Mutex<Written>>,
 }
 
-/// Saves the log whenever it has records after the number `saved`, until it is dropped.
-pub async fn keep(board: Arc<ActionBoard>, folder: Option<PathBuf>, mut saved: u64) {
-    let Some(folder) = folder else {
-        return;
-    };
-    let (mut arrivals, failures) = (board.log.follow(), FailureLog::new(&MESSAGES));
-    loop {
-        let is_new = |&last: &u64| last != saved;
-        let Ok(newest) = arrivals.wait_for(is_new).await.map(|last| *last) else {
-            return;
-        };
-        let began = Instant::now();
-        let written = disk::in_background(Box::new(writer(&board, folder.clone()))).await;
-        failures.record(&folder, &written);
-        if written.is_ok() {
-            saved = newest;
-            // A full log takes a while, so limit saving to a twentieth of the time.
-            sleep((began.elapsed() * 19).clamp(MIN_PAUSE, RETRY)).await;
-        } else {
-            sleep(RETRY).await;
+impl HistoryStorage {
+    pub fn new(board: Arc<ActionBoard>, folder: PathBuf) -> Self {
+        Self {
+            board,
+            folder,
+            written: Arc::default(),
         }
     }
-}
 
-/// Saves the log when the monitor stops.
-pub async fn save_last(board: &ActionBoard, folder: PathBuf) {
-    // An earlier save has logged the failure.
-    let _ = disk::with_timeout(writer(board, folder)).await;
+    fn written(&self) -> MutexGuard<'_, Written> {
+        self.written.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Adds the records of earlier runs to the log. Call it before [`Self::keep`].
+    pub fn restore(&self, saved: SavedSteps) {
+        if self.board.log.merge(&saved.log) {
+            *self.written() = saved.written;
+        }
+    }
+
+    /// Returns a function that saves the current records. It needs no lock of the log, so it may
+    /// run at a low priority.
+    fn writer(&self, is_last: bool) -> impl FnOnce() -> io::Result<()> + use<> {
+        let (storage, records) = (self.clone(), self.board.log.numbered());
+        move || {
+            let (folder, mut written) = (&storage.folder, storage.written());
+            written.steps.save(folder, &records)?;
+            if is_last && records.last().is_some_and(|last| last.0 > written.copied) {
+                compat::write_copy(folder, &records)?;
+            }
+            Ok(())
+        }
+    }
+
+    /// Saves each new record, until it is dropped.
+    pub async fn keep(self) {
+        let (mut arrivals, failures) = (self.board.log.follow(), FailureLog::new(&MESSAGES));
+        let mut saved = self.written().steps.newest();
+        loop {
+            let is_new = |&last: &u64| last != saved;
+            let Ok(newest) = arrivals.wait_for(is_new).await.map(|last| *last) else {
+                return;
+            };
+            let began = Instant::now();
+            let written = disk::in_background(Box::new(self.writer(false))).await;
+            failures.record(&self.folder, &written);
+            if written.is_ok() {
+                saved = newest;
+                // Limit saving to a twentieth of the time.
+                sleep((began.elapsed() * 19).clamp(MIN_PAUSE, RETRY)).await;
+            } else {
+                sleep(RETRY).await;
+            }
+        }
+    }
+
+    /// Saves the log when the monitor stops.
+    pub async fn save_last(self) {
+        // An earlier save has logged the failure.
+        let _ = disk::with_timeout(self.writer(true)).await;
+    }
 }

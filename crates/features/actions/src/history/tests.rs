@@ -1,7 +1,4 @@
-use std::{
-    fs,
-    time::{Duration, UNIX_EPOCH},
-};
+use std::time::UNIX_EPOCH;
 
 use heartprobe_cluster::topic::TopicMessage;
 use heartprobe_fleet::{ServiceId, TargetId};
@@ -18,6 +15,7 @@ use crate::{
     Action, ActionEvent,
     ActionPhase::{self, End, Start},
     ActionRule, Haproxy, Template,
+    board::record::ActionRecord,
     kinds::rule_targets::RuleTargets,
     tests::pool::{balancer, command, rule},
 };
@@ -144,24 +142,6 @@ fn monitors_exchange_each_record_once_and_correct_its_time() {
     let records = other.0.log.of_target(&host());
     let times: Vec<_> = records.iter().map(|record| record.time).collect();
     assert_eq!(times, [10_005, 20_000]);
-}
-
-#[tokio::test]
-async fn records_are_saved_while_the_monitor_runs() {
-    let (folder, board) = (tempfile::tempdir().unwrap(), Arc::<ActionBoard>::default());
-    let keep = tokio::spawn(storage::keep(board.clone(), Some(folder.path().into()), 0));
-    board.log.add(restart(1, 1_000));
-    let file = folder.path().join("action-history.json.gz");
-    let until_saved = async {
-        while !fs::exists(&file).unwrap() {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    };
-    let saved = tokio::time::timeout(Duration::from_mins(1), until_saved).await;
-    keep.abort();
-    assert_eq!(saved, Ok(()));
-    let saved = storage::read(folder.path()).await.in_time();
-    assert_eq!(saved.unwrap(), [restart(1, 1_000)]);
 }
 
 #[test]

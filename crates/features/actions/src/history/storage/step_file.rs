@@ -1,0 +1,124 @@
+//! The file of steps: a line of JSON for each, in the order of arrival. New steps are appended, and
+//! the file is rewritten only after the log has dropped many of its lines.
+
+use std::{
+    fs::{self, File, Permissions},
+    io::{self, BufRead as _, BufReader, BufWriter, Read as _, Write},
+    os::unix::fs::PermissionsExt as _,
+    path::Path,
+    sync::Arc,
+};
+
+use heartprobe_os::{files, simulation};
+use heartprobe_storage::{append::append_whole, damage::Damage, unread};
+
+use crate::board::{
+    log::{ActionLog, MAX_RECORDS},
+    record::ActionRecord,
+};
+
+pub const NAME: &str = "action-steps.jsonl";
+
+/// How many lines the file may have beyond the records of the log.
+pub const MAX_DROPPED: usize = MAX_RECORDS / 2;
+
+/// How much of the file is read.
+const MAX_BYTES: u64 = 256 << 20;
+
+/// What the file holds.
+#[derive(Debug, Default)]
+pub struct StepFile {
+    /// `None` if nothing can be appended, because the file is missing, unknown or torn.
+    lines: Option<usize>,
+    /// The number of its newest record.
+    newest: u64,
+}
+
+impl StepFile {
+    /// Adds the readable records of the file to an empty log.
+    pub fn read(folder: &Path, log: &ActionLog) -> Self {
+        let path = folder.join(NAME);
+        files::remove_unfinished(&path);
+        match read_lines(&path, log) {
+            Ok(lines) => Self {
+                lines,
+                newest: log.newest(),
+            },
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Self::default(),
+            Err(error) => {
+                let _ = unread::set_aside(&path);
+                let path = path.display();
+                tracing::warn!(%path, "cannot read {path}: {error}; hosts and incidents may no longer show their earlier actions");
+                Self::default()
+            }
+        }
+    }
+
+    pub const fn newest(&self) -> u64 {
+        self.newest
+    }
+
+    /// Brings the file up to date with all `records` of the log, which are in the order of their
+    /// numbers.
+    pub fn save(&mut self, folder: &Path, records: &[(u64, Arc<ActionRecord>)]) -> io::Result<()> {
+        let new = &records[records.partition_point(|(number, _)| *number <= self.newest)..];
+        let (path, Some(&(newest, _))) = (folder.join(NAME), new.last()) else {
+            return Ok(());
+        };
+        unread::check(&path)?;
+        let lines = self.lines.map(|lines| lines + new.len());
+        let lines = lines.filter(|&lines| lines <= records.len() + MAX_DROPPED && path.exists());
+        if lines.is_some() {
+            append(&path, new)?;
+        } else {
+            fs::create_dir_all(folder)?;
+            files::replace_with(&path, |file| {
+                file.set_permissions(Permissions::from_mode(0o600))?;
+                write_lines(BufWriter::with_capacity(1 << 16, file), records)
+            })?;
+        }
+        (self.lines, self.newest) = (lines.or(Some(records.len())), newest);
+        Ok(())
+    }
+}
+
+/// Returns the number of lines; `None` if one is torn or damaged.
+fn read_lines(path: &Path, log: &ActionLog) -> io::Result<Option<usize>> {
+    let mut file = BufReader::with_capacity(1 << 16, File::open(path)?.take(MAX_BYTES));
+    let (mut line, mut lines, mut is_whole) = (Vec::new(), 0, true);
+    while file.read_until(b'\n', &mut line)? > 0 {
+        // A kill or a power cut can cut off the last line. That is no damage.
+        let is_complete = line.ends_with(b"\n");
+        is_whole &= is_complete;
+        match serde_json::from_slice(&line) {
+            Ok(record) => log.add(record),
+            Err(_) if is_complete => {
+                Damage::found(path.to_owned(), "steps of actions");
+                is_whole = false;
+            }
+            Err(_) => {}
+        }
+        lines += 1;
+        line.clear();
+    }
+    Ok(is_whole.then_some(lines))
+}
+
+/// Appends records, and waits until they would survive a power cut.
+fn append(path: &Path, records: &[(u64, Arc<ActionRecord>)]) -> io::Result<()> {
+    let mut bytes = Vec::new();
+    write_lines(&mut bytes, records)?;
+    append_whole(path, &bytes)?;
+    match simulation::os() {
+        Some(os) => os.sync_file(),
+        None => File::open(path)?.sync_data(),
+    }
+}
+
+fn write_lines(mut out: impl Write, records: &[(u64, Arc<ActionRecord>)]) -> io::Result<()> {
+    for (_, record) in records {
+        serde_json::to_writer(&mut out, &**record)?;
+        out.write_all(b"\n")?;
+    }
+    out.flush()
+}
