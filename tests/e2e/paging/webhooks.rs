@@ -254,6 +254,27 @@ fn log_names_whom_a_removed_rule_did_not_end() {
 }
 
 #[test]
+fn removed_rule_leaves_no_series_once_it_has_ended_its_actions() {
+    require_root!();
+    let net = Net::new();
+    let host = Host::start(&net.fleet, HOST);
+    let receiver = Receiver::start(&net.monitor);
+    let daemon = Daemon::run_in(folder_after(None), &net.monitor, CONFIG);
+    daemon.until_state(HOST, State::Up);
+    host.now(silent());
+    receiver.until(&[&format!("start {HOST} dead")], &daemon);
+    receiver.now(500);
+    daemon.reload(CONFIG.split_once("actions").unwrap().0);
+    daemon.until("the end fails", WITHIN, |scrape| {
+        let failed = [("rule", "tell"), ("result", "failed")];
+        scrape.count("heartprobe_action_orders_total", &failed) > Some(0)
+    });
+    receiver.now(200);
+    let is_gone = || (!daemon.metrics().contains("rule=\"tell\"")).then_some(());
+    poll(WITHIN, is_gone).unwrap_or_else(|| panic!("{}", daemon.log()));
+}
+
+#[test]
 fn changed_rule_begins_anew_only_after_its_end() {
     require_root!();
     let net = Net::new();

@@ -4,6 +4,7 @@
 
 mod dispatch;
 mod evidence;
+mod leftovers;
 mod readers;
 pub mod runner;
 pub mod watchdog;
@@ -184,6 +185,7 @@ impl Director {
             observation.interrupt(clock::monotonic());
         }
         let mut rules = rules.clone();
+        self.storage.remove_finished_rules(&rules);
         self.set_rules(&self.safe_rules(&rules));
         loop {
             if let Ok(finished) = supervisor::receive(notices, CHECK_INTERVAL) {
@@ -204,6 +206,7 @@ impl Director {
                 }
             };
             if self.storage.finish_reading(merge) {
+                self.storage.remove_finished_rules(&rules);
                 self.set_rules(&rules);
             }
             self.poll(clock::monotonic());
@@ -231,6 +234,7 @@ impl Director {
             rules.any(|rule| matches!(&rule.action, Action::File(file) if file.path == path))
         };
         let (overview, mut successors) = (self.options.live.overview(), HashMap::new());
+        let mut dropped = Vec::new();
         self.runners.retain_mut(|runner| {
             if !runner.is_retired && is_kept(runner) {
                 return true;
@@ -251,6 +255,8 @@ impl Director {
             if runner.leads {
                 runner.retire(&overview, now);
                 save(runner, &self.storage);
+            } else {
+                dropped.push(runner.rule.clone());
             }
             runner.leads
         });
@@ -262,6 +268,7 @@ impl Director {
                 None => self.add(rule, successors.remove(&rule.name)),
             }
         }
+        self.forget(&dropped);
         self.paces.retain(|receiver, pace| {
             pace.revive();
             let mut webhooks = self.runners.iter().filter_map(webhook);
@@ -377,6 +384,7 @@ impl Director {
         }
         self.start_orders(Some(&overview), now);
         let is_led_elsewhere = self.options.leadership.borrow().is_elsewhere();
+        let mut dropped = Vec::new();
         self.runners.retain(|runner| {
             let is_ending = runner.orders.waiting().next().is_some() && !is_led_elsewhere;
             if !runner.is_retired || is_ending || runner.is_served() {
@@ -384,8 +392,10 @@ impl Director {
             }
             storage::warn_of_unended(&runner.orders.left());
             self.storage.write_orders(runner.file(), &[]);
+            dropped.push(runner.rule.clone());
             false
         });
+        self.forget(&dropped);
         if Duration::from_nanos(now - self.saved) >= RULE_INTERVAL {
             self.saved = now;
             self.save();

@@ -4,6 +4,9 @@ use heartprobe_metrics::MonitorMetrics;
 use heartprobe_os::metrics::register;
 use prometheus::{IntCounterVec, IntGaugeVec, Opts};
 
+/// The values of the `result` label.
+const RESULTS: [&str; 5] = ["done", "failed", "given-up", "dropped", "refused"];
+
 /// Why no rule acts at the moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SuspendReason {
@@ -79,13 +82,20 @@ impl ActionMetrics {
 
     /// Shows a rule, with zeros for what has not happened.
     pub fn add(&self, rule: &str) {
-        for result in ["done", "failed", "given-up", "dropped", "refused"] {
+        for result in RESULTS {
             self.orders.with_label_values(&[rule, result]);
         }
         self.show(rule, [0; 5]);
     }
 
-    /// Removes the series of a rule.
+    /// Removes the counters of a rule, once it has ended its actions.
+    pub fn remove_counters(&self, rule: &str) {
+        for result in RESULTS {
+            let _ = self.orders.remove_label_values(&[rule, result]);
+        }
+    }
+
+    /// Removes the gauges of a rule.
     pub fn remove(&self, rule: &str) {
         // What is not there need not be removed.
         let _ = self.active.remove_label_values(&[rule]);

@@ -13,7 +13,11 @@ pub struct ContinuedIncidents(Mutex<HashMap<Arc<str>, HashMap<String, String>>>)
 impl ContinuedIncidents {
     pub fn set(&self, rule: &Arc<str>, continued: HashMap<String, String>) {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        all.insert(rule.clone(), continued);
+        if continued.is_empty() {
+            all.remove(rule);
+        } else {
+            all.insert(rule.clone(), continued);
+        }
     }
 
     /// Returns the id under which a rule has its orders for an incident.

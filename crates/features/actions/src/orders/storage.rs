@@ -31,7 +31,10 @@ pub(crate) use self::{
     hold::save_hold,
     removed::{warn_of_removed, warn_of_unended},
 };
-use crate::orders::{compat::later, shared_orders::TargetOrders};
+use crate::{
+    ActionRule,
+    orders::{compat::later, shared_orders::TargetOrders},
+};
 
 /// How long the end of the monitor waits for the last orders to be written.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -160,6 +163,21 @@ impl ActionStorage {
             self.write(later(&name), content);
         }
         self.write(name, main);
+    }
+
+    /// Removes the files of rules that were removed while the monitor was stopped, unless they have
+    /// something left to end.
+    pub(crate) fn remove_finished_rules(&self, rules: &[Arc<ActionRule>]) {
+        let files: Vec<_> = self.files().keys().cloned().collect();
+        for name in files.iter().map(|file| file.trim_end_matches(".later")) {
+            if name.contains('.') || rules.iter().any(|rule| *rule.name == *name) {
+                continue;
+            }
+            let stored = self.stored(name);
+            if stored.failure.is_none() && stored.orders.iter().all(TargetOrders::is_done) {
+                self.write_orders(name.into(), &[]);
+            }
+        }
     }
 
     /// Waits until the pending orders are written, unless the last flush still hangs.

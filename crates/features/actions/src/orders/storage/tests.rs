@@ -245,3 +245,18 @@ fn finished_order_keeps_only_what_ends_its_alert() {
     assert!(stored[0].is_final());
     assert_eq!(body(&stored[0].newest).unwrap(), expected);
 }
+
+#[test]
+fn files_of_a_removed_rule_stay_only_if_it_has_something_to_end() {
+    let folder = tempfile::tempdir().unwrap();
+    let storage = ActionStorage::open(folder.path(), Arc::default()).unwrap();
+    let [start, end] = [ActionPhase::Start, ActionPhase::End].map(|step| [delivered(0, step, 0)]);
+    for (name, orders) in [("finished", &end), ("kept", &end), ("unfinished", &start)] {
+        storage.write_orders(name.into(), orders);
+    }
+    storage.write("unreadable".into(), b"[7]".to_vec());
+    storage.remove_finished_rules(&[ActionRule::pager("kept").into()]);
+    let files = storage.files();
+    let names: Vec<_> = files.keys().map(|name| &**name).collect();
+    assert_eq!(names, ["kept.later", "unfinished", "unreadable"]);
+}
