@@ -89,6 +89,8 @@ pub struct FinishedDelivery {
     subjects: Vec<Subject>,
     /// The state that an operator has set in HAProxy, or why it failed.
     result: Result<AdminState, DeliveryError>,
+    /// The last line of a command with `show_output`.
+    last_line: Option<String>,
 }
 
 /// All rules at work.
@@ -189,7 +191,7 @@ impl Director {
         self.set_rules(&self.safe_rules(&rules));
         loop {
             if let Ok(finished) = supervisor::receive(notices, CHECK_INTERVAL) {
-                self.finish(finished.runner, &finished.subjects, &finished.result);
+                self.finish(&finished);
             }
             match inbox.try_recv() {
                 Ok(reloaded) => {
@@ -212,7 +214,7 @@ impl Director {
             self.poll(clock::monotonic());
         }
         for finished in notices.try_iter() {
-            self.finish(finished.runner, &finished.subjects, &finished.result);
+            self.finish(&finished);
         }
         self.save();
     }

@@ -128,18 +128,19 @@ impl Director {
                 let last_line = context.last_line.get().map(String::as_str);
                 recorder.result_with_output(&event.subject(), event.action, error, last_line);
             }
-            result
+            (result, context.last_line.into_inner())
         });
         self.runtime.spawn(async move {
             // A delivery that panics must not keep its place among the concurrent ones.
-            let result = delivery
+            let (result, last_line) = delivery
                 .await
-                .unwrap_or_else(|panic| Err(DeliveryError::transient(panic)));
+                .unwrap_or_else(|panic| (Err(DeliveryError::transient(panic)), None));
             // The director may have ended meanwhile.
             let _ = notices.send(FinishedDelivery {
                 runner: number,
                 subjects,
                 result,
+                last_line,
             });
         });
     }
@@ -172,14 +173,10 @@ impl Director {
     }
 
     /// Notes how a message or command ended.
-    pub(super) fn finish(
-        &mut self,
-        number: u64,
-        subjects: &[Subject],
-        result: &Result<AdminState, DeliveryError>,
-    ) {
+    pub(super) fn finish(&mut self, finished: &FinishedDelivery) {
+        let (subjects, result) = (&finished.subjects, &finished.result);
         let mut runners = self.runners.iter_mut();
-        let Some(runner) = runners.find(|runner| runner.number == number) else {
+        let Some(runner) = runners.find(|runner| runner.number == finished.runner) else {
             return;
         };
         let jitter = random::bytes::<1>().map_or(0.5, |[byte]| f64::from(byte) / 255.0);
@@ -194,6 +191,7 @@ impl Director {
             pace.finish(outcome, now);
         }
         runner.undelivered = why_undelivered(result).map(str::to_owned);
+        runner.last_line = finished.last_line.clone().filter(|line| !line.is_empty());
         runner.last_host = subjects[0].target().target.clone();
         let fates = runner.finish(subjects, outcome, jitter, now);
         for (subject, fate) in subjects.iter().zip(fates) {

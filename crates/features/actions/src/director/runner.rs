@@ -78,6 +78,8 @@ pub struct RuleRunner {
     pub undelivered: Option<String>,
     /// The host of the last delivery.
     pub last_host: Arc<str>,
+    /// What its command printed last, with `show_output`.
+    pub last_line: Option<String>,
     pub verdicts: VerdictWatch,
     notices: Notices,
     /// The fleet with which its orders agree, see [`OrderWriter::renew`].
@@ -122,6 +124,7 @@ impl RuleRunner {
             last_error: None,
             undelivered: None,
             last_host: Arc::default(),
+            last_line: None,
             verdicts: VerdictWatch::new(&rule),
             notices: Notices::default(),
             renewed: Arc::default(),
@@ -279,8 +282,10 @@ impl RuleRunner {
         }
         let is_retried = self.leads && self.orders.waiting().next().is_some();
         let (host, error) = (&self.last_host, self.undelivered.as_ref()?);
+        let line = self.last_line.as_ref().map(|line| format!(" ({line})"));
+        let line = line.unwrap_or_default();
         (is_retried && self.rule.trigger == Trigger::Verdicts)
-            .then(|| format!("action {name} is failing for {host}: {error}"))
+            .then(|| format!("action {name} is failing for {host}: {error}{line}"))
     }
 
     /// Decides at `now` which targets to act on. Returns how many orders were dropped because too many wait.
