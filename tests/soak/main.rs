@@ -1,9 +1,10 @@
 //! `cargo xtask soak`: the real monitor with thousands of hosts that live and die, while all that can go wrong around it does. In
-//! the end each of its verdicts is compared with what was done.
+//! the end each of its verdicts is compared with what was done. Then another monitor goes through the [`churn`] of years.
 //!
 //! It runs as the first process of a pid namespace, with mounts of its own: however it ends, the kernel ends and removes all that
 //! it has started.
 
+mod churn;
 mod deaths;
 mod faults;
 mod hosts;
@@ -38,7 +39,7 @@ use crate::{
     watch::Watcher,
 };
 
-const USAGE: &str = "usage: heartprobe-soak MINUTES SEED HOSTS; run: cargo xtask soak";
+const USAGE: &str = "usage: heartprobe-soak MINUTES SEED HOSTS RELOADS; run: cargo xtask soak";
 
 /// Pings a second that a build without optimisation sends on a slow machine.
 const MAX_PINGS: usize = 10_000;
@@ -48,7 +49,7 @@ const DISK: &str = "/mnt";
 
 fn main() -> ExitCode {
     let arguments: Vec<u64> = env::args().skip(1).flat_map(|text| text.parse()).collect();
-    let [minutes, seed, hosts] = arguments[..] else {
+    let [minutes, seed, hosts, reloads] = arguments[..] else {
         eprintln!("{USAGE}");
         return ExitCode::from(2);
     };
@@ -63,9 +64,17 @@ fn main() -> ExitCode {
     end_with_parent();
     mount("64m", DISK);
     let hosts = (hosts as usize).clamp(1, hosts::MOST);
-    let report = soak(Duration::from_secs(minutes * 60), seed, Targets::new(hosts));
-    println!("\n{report}\nseed {seed}");
-    if report.is_good() {
+    let mut is_good = true;
+    if minutes > 0 {
+        let report = soak(Duration::from_secs(minutes * 60), seed, Targets::new(hosts));
+        println!("\n{report}\nseed {seed}\n");
+        is_good = report.is_good();
+    }
+    // A failure has left the monitor's log, which another one would replace.
+    if is_good && reloads > 0 {
+        is_good = churn::run((reloads as usize).max(churn::MIN_ROUNDS));
+    }
+    if is_good {
         ExitCode::SUCCESS
     } else {
         ExitCode::FAILURE

@@ -15,7 +15,7 @@ use crate::{
 /// How much is done.
 #[derive(clap::Args)]
 pub struct SoakOptions {
-    /// For how long
+    /// For how long faults are injected
     #[arg(long, value_name = "N", default_value_t = 10)]
     minutes: u32,
     /// Decides what happens when, and which hosts die
@@ -24,6 +24,9 @@ pub struct SoakOptions {
     /// Number of hosts, up to 65,000
     #[arg(long, value_name = "N", default_value_t = 20_000)]
     hosts: u32,
+    /// How many reloads then replace hosts, groups, services, jobs, rules and sources: 0, or at least 60
+    #[arg(long, value_name = "N", default_value_t = 300)]
+    reloads: u32,
 }
 
 impl SoakOptions {
@@ -32,6 +35,7 @@ impl SoakOptions {
         minutes: 2,
         seed: 1,
         hosts: 2_000,
+        reloads: 72,
     };
 }
 
@@ -49,12 +53,14 @@ pub fn run_built(daemon: &Path, options: &SoakOptions) -> Result<()> {
         minutes,
         seed,
         hosts,
+        reloads,
     } = options;
     let mut soak = isolate(&mut Command::new("unshare"))
         // However the soak ends, the kernel removes all that is in its namespaces.
         .args(["--mount", "--pid", "--fork", "--kill-child", "--mount-proc"])
         .arg(daemon.with_file_name("heartprobe-soak"))
         .args([minutes.to_string(), seed.to_string(), hosts.to_string()])
+        .arg(reloads.to_string())
         .env("HEARTPROBE_BIN", daemon)
         // The soak mounts a disk of its own there.
         .env("TMPDIR", "/mnt")

@@ -1,0 +1,182 @@
+//! Years of change in minutes: hosts, groups, services, jobs, rules and discovery sources come and
+//! leave for good. The fleet keeps its size, so the monitor's use of resources must stay level.
+
+mod generation;
+mod usage;
+
+use std::{
+    env, fs,
+    net::UdpSocket,
+    ops::Range,
+    path::Path,
+    sync::{
+        Mutex,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    thread,
+    time::{Duration, Instant},
+};
+
+use heartprobe_tests::{
+    daemon::Daemon, net::Net, process::eventually, server::Server, worker::locked,
+};
+use probe_common::{siphash::Key, wire::BEAT_PORT};
+use rustix::process::Signal;
+
+use self::{
+    generation::{Generation, RECEIVER},
+    usage::{Usage, UsageHistory},
+};
+use crate::{
+    hosts::{self, HostSockets, Hosts},
+    truth::Truth,
+};
+
+/// So many generations live at a time. Each round replaces the oldest.
+const LIVING: usize = 20;
+
+/// The shortest round. It lets a generation live long enough for outages, pages and recoveries.
+const MIN_ROUND: Duration = Duration::from_millis(500);
+
+/// How often the resources are measured.
+const SAMPLES: usize = 12;
+
+/// What people look at before each measurement. An answer may leave a cache behind.
+const PAGES: [&str; 6] = [
+    "targets",
+    "services",
+    "jobs",
+    "incidents",
+    "events",
+    "latency/overview",
+];
+
+/// The fewest rounds: the first third replaces the whole fleet, and the others are compared.
+pub const MIN_ROUNDS: usize = 3 * LIVING;
+
+/// Until the monitor has applied a round, on a busy machine.
+const WITHIN: Duration = Duration::from_mins(1);
+
+/// Plays the rounds, and returns whether the monitor stayed level.
+pub fn run(rounds: usize) -> bool {
+    let net = Net::new();
+    let receiver = Server::start(&net.monitor, RECEIVER, None);
+    let (hosts, truth) = (Hosts::new(hosts::MOST, Key::default()), Truth::new(0));
+    let sockets = HostSockets::open(&net.fleet).expect("root may open raw sockets");
+    let beats = net.fleet.enter(|| UdpSocket::bind("198.18.0.2:0"));
+    let beats = beats.expect("the fleet has that address");
+    let (living, stop) = (Mutex::new(0..LIVING), AtomicBool::new(false));
+    // The kernel counts no written bytes on a tmpfs.
+    let program = env::current_exe().expect("the soak has a path");
+    let folder = tempfile::tempdir_in(program.parent().expect("it is in a folder"));
+    let folder = folder.expect("the build's folder is writable");
+    let path = folder.path().to_owned();
+    println!(
+        "{} hosts; each of {rounds} reloads replaces {} of them, a group, a service, a job, a rule and a source",
+        LIVING * generation::HOSTS,
+        generation::HOSTS
+    );
+    thread::scope(|scope| {
+        scope.spawn(|| hosts.serve(&sockets, &truth, &stop));
+        scope.spawn(|| send_beats(&beats, &hosts, &living, &stop));
+        for number in 0..LIVING {
+            Generation(number).list(&path);
+        }
+        let daemon = Daemon::run_in(folder, &net.monitor, &generation::configuration(0..LIVING));
+        let (mut history, start) = (UsageHistory::default(), Instant::now());
+        println!("{}", Usage::HEADER);
+        for round in 1..=rounds {
+            let began = Instant::now();
+            // Hosts send heartbeats until the monitor has surely noticed that they have left.
+            *locked(&living) = round.saturating_sub(3)..round + LIVING;
+            play_round(&daemon, &path, &hosts, round..round + LIVING);
+            thread::sleep(MIN_ROUND.saturating_sub(began.elapsed()));
+            if round * SAMPLES % rounds < SAMPLES {
+                for page in PAGES {
+                    daemon.json(page);
+                }
+                let usage = Usage::of(&daemon, &path, round);
+                println!("{}", history.add(usage, start.elapsed()));
+            }
+        }
+        let mut faults = history.growth();
+        faults.extend(left_behind(&daemon, rounds - LIVING));
+        if receiver.accepted() < rounds as u64 {
+            faults.push("the outages have caused fewer messages than there were rounds".into());
+        }
+        if !faults.is_empty() {
+            crate::keep(&daemon.log());
+        }
+        let daemon = daemon.restart(Signal::TERM);
+        until_judged(&daemon, Generation(rounds + LIVING - 1));
+        let heap = Usage::of(&daemon, &path, 0).heap / 1e6;
+        println!("a new process on the same storage has a heap of {heap:.1} MB");
+        stop.store(true, Relaxed);
+        for fault in &faults {
+            println!("FAILED: {fault}");
+        }
+        faults.is_empty()
+    })
+}
+
+/// Replaces the generation before these with the last of them, and lets the others age.
+fn play_round(daemon: &Daemon<'_>, folder: &Path, hosts: &Hosts, living: Range<usize>) {
+    let newest = Generation(living.end - 1);
+    for (age, number) in living.clone().rev().enumerate() {
+        Generation(number).set_age(age, hosts);
+    }
+    newest.list(folder);
+    daemon.configure(&generation::configuration(living.clone()));
+    daemon.reload_and_wait();
+    for file in Generation(living.start - 1).lists(folder) {
+        fs::remove_file(file).expect("it is ours");
+    }
+    until_judged(daemon, newest);
+}
+
+/// Describes the series that still name a generation before this one. Those of ended incidents stay
+/// for 15 minutes, and those of scopes describe the last whole minute.
+fn left_behind(daemon: &Daemon<'_>, generation: usize) -> Option<String> {
+    let metrics = daemon.metrics();
+    let mut series = metrics.lines().filter(|line| {
+        !line.starts_with("heartprobe_incident_")
+            && !line.starts_with("heartprobe_scope_")
+            && Generation::named_in(line).any(|named| named.0 < generation)
+    });
+    let first = series.next()?;
+    let count = 1 + series.count();
+    Some(format!(
+        "{count} series name what has left, such as {first}"
+    ))
+}
+
+/// Waits until a host of this generation is up.
+fn until_judged(daemon: &Daemon<'_>, generation: Generation) {
+    let group = generation.group();
+    let is_judged = || {
+        let summary = daemon.json("summary");
+        let mut groups = summary["groups"].as_array().into_iter().flatten();
+        groups.any(|known| known["group"] == *group && known["targets"]["up"].as_u64() > Some(0))
+    };
+    assert!(
+        eventually(WITHIN, is_judged),
+        "no host of {group} is up\n{}",
+        daemon.json("summary")
+    );
+}
+
+/// Sends a heartbeat for the service of each living host, once a second.
+fn send_beats(socket: &UdpSocket, hosts: &Hosts, living: &Mutex<Range<usize>>, stop: &AtomicBool) {
+    for seq in (1..).take_while(|_| !stop.load(Relaxed)) {
+        let generations = locked(living).clone();
+        let pause = Duration::from_secs(1) / generations.len() as u32;
+        for number in generations {
+            for beat in Generation(number).beats(hosts, seq) {
+                let beat = beat.encode(&Key::default()).to_bytes();
+                // As on a real network, what does not get through is lost.
+                let _ = socket.send_to(&beat, ("198.18.0.1", BEAT_PORT));
+            }
+            thread::sleep(pause);
+        }
+    }
+}
