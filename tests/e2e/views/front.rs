@@ -49,18 +49,24 @@ const OTHER_ANSWERS: &str = "
     };";
 
 #[test]
-fn unused_addresses_of_a_network_get_no_graphs() {
+fn unused_addresses_of_a_network_get_the_last_graphs() {
     require_root!();
     let net = Net::new();
     let config = "defaults: {probe: icmp, interval: 1s, timeout: 900ms, late_after: 900ms}
 groups: [{name: lan, targets: [198.19.0.1, 198.18.64.0/29, {name: nas, address: 198.18.64.9}]}]";
     let daemon = Daemon::run(&net.monitor, config);
-    let has_two = || daemon.json("latency/fleet")["count"] == 2;
+    let are_last = || {
+        let page = daemon.json("latency/fleet");
+        let mut first = [0, 1].map(|at| page["graphs"][at]["target"].as_str());
+        first.sort_unstable();
+        first == [Some("198.19.0.1"), Some("nas")]
+    };
     assert!(
-        eventually(Duration::from_mins(1), has_two),
+        eventually(Duration::from_mins(1), are_last),
         "{}",
         daemon.json("latency/fleet")
     );
+    assert_eq!(daemon.json("latency/fleet")["count"], 8);
 }
 
 #[test]

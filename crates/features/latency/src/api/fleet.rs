@@ -125,8 +125,8 @@ pub(super) async fn get_fleet(
     Ok(answer(&read_history(&shared, read).await?))
 }
 
-/// Returns the unused addresses of a small, sparse network. As the worst hosts, they would fill
-/// the first page with empty graphs.
+/// Returns the addresses of a small, sparse network that have not answered since the monitor
+/// started. As the worst hosts, they would fill the first page with empty graphs.
 fn unused_addresses(live: &Live, fleet: &Fleet) -> Vec<TargetId> {
     if fleet.len() > MAX_HOSTS {
         return Vec::new();
@@ -152,9 +152,11 @@ fn members(board: &LatencyBoard, fleet: &Fleet, unused: &[TargetId]) -> Vec<Memb
         && hosts().all(|host| board.records_hosts(fleet.class_of(host)))
     {
         let ids = hosts().map(|host| fleet.id_of(host));
-        ids.filter(|id| !unused.contains(id))
-            .map(|id| Member::host(&id))
-            .collect()
+        let member = |id| Member {
+            seems_unused: unused.contains(&id),
+            ..Member::host(&id)
+        };
+        ids.map(member).collect()
     } else {
         let sites = outline.sites.iter();
         sites

@@ -46,6 +46,8 @@ pub(super) struct Member {
     pub target: Option<String>,
     /// The labels of a zone, from coarse to fine.
     pub zone: Vec<[String; 2]>,
+    /// Whether it ranks last, unless its history has a reply.
+    pub seems_unused: bool,
 }
 
 impl Member {
@@ -55,6 +57,7 @@ impl Member {
             group: Some(id.group.to_string()),
             target: Some(id.target.to_string()),
             zone: Vec::new(),
+            seems_unused: false,
         }
     }
 
@@ -64,6 +67,7 @@ impl Member {
             group: Some(name.to_owned()),
             target: None,
             zone: Vec::new(),
+            seems_unused: false,
         }
     }
 
@@ -76,6 +80,7 @@ impl Member {
             group: None,
             target: None,
             zone: zone.collect(),
+            seems_unused: false,
         }
     }
 }

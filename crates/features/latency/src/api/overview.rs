@@ -130,12 +130,18 @@ pub(super) fn graphs(
 ) -> io::Result<(Vec<LatencyGraph>, Option<String>)> {
     let (mut graphs, mut damaged) = (Vec::new(), DamagedFiles::new());
     let keys: Vec<_> = members.iter().map(|member| member.series.key()).collect();
-    let ranked = rank(folder, &keys, tier, times.clone(), order, &mut damaged)?;
+    let mut ranked = rank(folder, &keys, tier, times.clone(), order, &mut damaged)?;
+    put_unused_last(&mut ranked, members);
     for (at, totals) in ranked.into_iter().take(places.end).skip(places.start) {
         let points = read(folder, keys[at], tier, times.clone(), &mut damaged)?;
         graphs.push(LatencyGraph::new(board, &members[at], &totals, points));
     }
     Ok((graphs, note_damage(damaged)))
+}
+
+/// A host that failed before the monitor started also seems unused, but keeps its rank.
+fn put_unused_last(ranked: &mut [(usize, Totals)], members: &[Member]) {
+    ranked.sort_by_key(|(at, totals)| members[*at].seems_unused && totals.highest_median.is_none());
 }
 
 /// Returns the history of the worst hosts or zones among the selected hosts.
@@ -177,4 +183,16 @@ pub(super) async fn get_overview(
         (overview.graphs, overview.damage) = read_history(&shared, read).await?;
     }
     Ok(answer(&overview))
+}
+
+#[test]
+fn silent_address_ranks_last_unless_its_history_has_a_reply() {
+    let members = [true, true, false, false].map(|seems_unused| Member {
+        seems_unused,
+        ..Member::group("lan")
+    });
+    let mut ranked = [0, 1, 2, 3].map(|at| (at, Totals::default()));
+    ranked[1].1.highest_median = Some(1_000_000);
+    put_unused_last(&mut ranked, &members);
+    assert_eq!(ranked.map(|(at, _)| at), [1, 2, 3, 0]);
 }
