@@ -117,6 +117,14 @@ fn host_that_flaps_by_several_services_names_them() {
         daemon.until_state(HOSTS[0], State::Zombie);
         service.beat();
         daemon.until_state(HOSTS[0], State::Up);
+        // An announced restart is no outage.
+        let web = &services[2];
+        web.send(&web.withhold().with_restart(60_000));
+        daemon.until_service(HOSTS[0], "web", State::Critical, WITHIN);
+        web.restart();
+        web.beats(2);
+        daemon.until_service(HOSTS[0], "web", State::Up, WITHIN);
+        daemon.until_state(HOSTS[0], State::Up);
     }
     let flapping = || daemon.json("incidents?kind=flapping").to_string();
     let has_count = || flapping().contains("; 3 outages of api and db in ");

@@ -9,6 +9,7 @@ use std::{
     },
 };
 
+use heartprobe_time::Moment;
 use heartprobe_verdicts::flapping::RecentOutages;
 
 /// The indexes or keys of the flapping targets and services. Only the publisher writes them.
@@ -16,6 +17,8 @@ use heartprobe_verdicts::flapping::RecentOutages;
 pub struct Flapping<K> {
     all: Mutex<HashMap<K, Option<RecentOutages>>>,
     changes: AtomicU64,
+    /// When each service was last `dead`. Services that do not flap can make their host flap.
+    last_dead: Mutex<HashMap<K, Moment>>,
 }
 
 impl<K> Default for Flapping<K> {
@@ -23,6 +26,7 @@ impl<K> Default for Flapping<K> {
         Self {
             all: Mutex::default(),
             changes: AtomicU64::new(0),
+            last_dead: Mutex::default(),
         }
     }
 }
@@ -64,6 +68,11 @@ impl<K: Copy + Eq + Hash> Flapping<K> {
     /// Returns a copy of the set, so that the publisher never waits for a reader.
     pub fn all(&self) -> HashSet<K> {
         self.lock().keys().copied().collect()
+    }
+
+    /// Returns the time at which each service last ceased to be `dead`. Hold the lock briefly.
+    pub fn last_dead(&self) -> MutexGuard<'_, HashMap<K, Moment>> {
+        (self.last_dead.lock()).unwrap_or_else(PoisonError::into_inner)
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<K, Option<RecentOutages>>> {

@@ -299,6 +299,19 @@ impl Overview<'_> {
         self.outages(RowIndex(host.0), key)
     }
 
+    /// Returns whether a service has been `dead` at any time after `start`.
+    pub fn was_dead_after(&self, index: ServiceIndex, start: Moment) -> bool {
+        let live = self.own.live;
+        let end = if let Some(shared) = live.shared.get() {
+            let key = (self.fleet.service(index)).and_then(|one| self.fleet.service_key(one));
+            key.and_then(|key| shared.flapping.last_dead().get(&key).copied())
+        } else {
+            let row = live.observed.sessions.row_index(index);
+            live.published.flapping.last_dead().get(&row).copied()
+        };
+        end > Some(start) || self.service_verdict(index).state() == State::Dead
+    }
+
     /// Returns whether most outages of a host left it a zombie; `None` if it does not flap.
     pub fn flaps_as_zombie(&self, host: TargetIndex) -> Option<bool> {
         let outages = self.host_outages(host)?;

@@ -334,6 +334,7 @@ impl Publisher {
             let fleet = (&*self.live, &self.fleet);
             self.suspects.note(fleet, index, (state, &cause), at);
         }
+        self.note_end_of_death(number, before, at);
         self.set(number, state, &cause, at);
         self.note_change(&self.fleet.clone(), number);
         let is_outage = flapping

@@ -462,9 +462,8 @@ impl FleetView for LiveView<'_> {
     fn flap_outages(&self, host: TargetIndex) -> Option<FlapOutages> {
         let outages = self.overview.host_outages(host)?;
         let is_of_services = !self.flaps_by_silence(host);
-        // A service that has not failed still has its verdict from before the first outage.
         let failed = self.overview.fleet.services_of(host).filter(|&(index, _)| {
-            is_of_services && self.overview.service_verdict(index).since() > outages.first
+            is_of_services && self.overview.was_dead_after(index, outages.first)
         });
         Some(FlapOutages {
             count: outages.count,

@@ -19,8 +19,20 @@ impl Publisher {
         }
     }
 
+    /// Records the time of a change, if a service was `dead` `before` it.
+    pub(super) fn note_end_of_death(&self, number: TargetOrService, before: State, at: Moment) {
+        if before == State::Dead && matches!(number, TargetOrService::Service(_)) {
+            let row = RowIndex(number.row(&self.live));
+            self.live.published.flapping.last_dead().insert(row, at);
+        }
+    }
+
     /// Forgets the outages of the previous owner of an index.
     pub(super) fn forget_outages(&mut self, number: TargetOrService) {
+        if matches!(number, TargetOrService::Service(_)) {
+            let row = RowIndex(number.row(&self.live));
+            self.live.published.flapping.last_dead().remove(&row);
+        }
         if self.damping.remove(number) {
             self.show_settled(number);
         }

@@ -146,6 +146,10 @@ impl Publisher {
         for key in self.shared.damping.settle(now, |_| true) {
             shared.flapping.set(key, false);
         }
+        // Nothing else removes the keys of services that have left the fleet.
+        let is_recent =
+            |end: Moment| Duration::from_nanos(now.since(end)) < Duration::from_hours(24);
+        shared.flapping.last_dead().retain(|_, end| is_recent(*end));
         let due = self.shared.unconfirmed.due(now);
         self.shared.add(due);
         if self.shared.again.take_if(|at| now >= *at).is_some() {
@@ -177,6 +181,9 @@ impl Publisher {
             let Some((before, verdict)) = self.new_shared_verdict(judged, number, key, now) else {
                 continue;
             };
+            if before.state() == State::Dead && matches!(number, TargetOrService::Service(_)) {
+                shared.flapping.last_dead().insert(key, now);
+            }
             match number {
                 TargetOrService::Target(index) => judged.verdicts.set(index, verdict),
                 TargetOrService::Service(index) => judged.service_verdicts.set(index, verdict),
