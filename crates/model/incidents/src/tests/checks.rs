@@ -56,6 +56,27 @@ fn relapse_with_another_reason_keeps_the_first_one() {
 }
 
 #[test]
+fn relapse_says_which_outage_had_the_only_known_reason() {
+    for (explained, end) in [(0, "first"), (1, "last")] {
+        let world = &mut world_with_a_service();
+        for outage in 0..2 {
+            if outage == explained {
+                fail(world, 500, "");
+            }
+            world.harm(rack(1), IncidentKind::Zombie);
+            world.run(60);
+            world.hosts.checks.clear();
+            world.heal(rack(1));
+            world.run(120);
+        }
+        world.run(600);
+        let summary = &world.monitors[0].ended[0].summary;
+        let end = format!(" min; {end} reason: app: HTTP 500");
+        assert!(summary.ends_with(&end), "{summary}");
+    }
+}
+
+#[test]
 fn incident_follows_the_most_common_reason_without_a_new_page() {
     let world = &mut world_with_a_service();
     let reason = |world: &mut World| {
