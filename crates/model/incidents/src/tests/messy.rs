@@ -319,6 +319,24 @@ fn host_that_is_unknown_after_its_recovery_is_not_down_again() {
 }
 
 #[test]
+fn incident_became_unknown_only_if_most_of_its_hosts_did() {
+    for (first_dead, is_unknown) in [(61, false), (66, true)] {
+        let mut world = World::new(fleet(400, false), 1);
+        world.kill(60..70);
+        world.run(MINUTE);
+        world.heal(60..70);
+        world.run(MINUTE);
+        world.harm(60..first_dead, IncidentKind::Unwatched);
+        world.kill(first_dead..66);
+        world.run(30);
+        let open = world.monitors[0].tracker.open();
+        let outage = open.iter().find(|incident| incident.peak == 10).unwrap();
+        let summary = &outage.summary;
+        assert_eq!(summary.contains("became unknown"), is_unknown, "{summary}");
+    }
+}
+
+#[test]
 fn waves_of_one_scope_keep_their_identities_in_a_cluster() {
     let mut world = World::new(fleet(400, false), 3);
     for hosts in [60..64, 64..80] {

@@ -276,7 +276,7 @@ fn count_repeats(clocks: &Clocks, open: &mut OpenIncident, time: u64) -> Option<
     };
     let unknown = open.affected().filter(is_unknown).count() as u32;
     if 2 * (failing - unknown) <= peak {
-        if !open.incident.became_unknown {
+        if 2 * unknown > peak && !open.incident.became_unknown {
             open.edit().became_unknown = true;
         }
         return None;
