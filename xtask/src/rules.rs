@@ -329,6 +329,57 @@ mod tests {
     }
 
     #[test]
+    fn templates_and_expressions_name_only_what_their_rule_defines() {
+        let name = |text: &str| -> String {
+            let rest = text.chars();
+            rest.take_while(char::is_ascii_alphanumeric).collect()
+        };
+        for rule in shipped() {
+            let (data, templates) = (
+                rule["data"].as_array().unwrap(),
+                rule["annotations"].to_string(),
+            );
+            let mut named: Vec<_> = templates.split(".Values.").skip(1).map(name).collect();
+            for model in data.iter().map(|one| &one["model"]) {
+                match model["expression"].as_str() {
+                    Some(math) if model["type"] == "math" => {
+                        named.extend(math.split('$').skip(1).map(name));
+                    }
+                    input => named.extend(input.map(str::to_owned)),
+                }
+            }
+            for name in &named {
+                assert!(
+                    data.iter().any(|one| one["refId"] == **name),
+                    "{name}: {rule}"
+                );
+            }
+        }
+    }
+
+    /// No test runs Grafana. Check any change of these models against its source.
+    #[test]
+    fn summary_reads_the_copies_that_the_expressions_leave() {
+        let expected = [
+            json!({"refId": "copies", "type": "math", "expression": "1 / ($query < 0)"}),
+            json!({
+                "refId": "sentence", "type": "reduce", "expression": "copies",
+                "reducer": "last", "settings": {"mode": "dropNN"},
+            }),
+        ];
+        let rules = shipped();
+        for title in ABOUT_CHECKS {
+            let rule = rules.iter().find(|rule| rule["title"] == title).unwrap();
+            assert_eq!([2, 3].map(|at| rule["data"][at]["model"].clone()), expected);
+            let summary = rule["annotations"]["summary"].as_str().unwrap();
+            assert!(
+                summary.starts_with("{{ with .Values.sentence.Labels.text }}"),
+                "{summary}"
+            );
+        }
+    }
+
+    #[test]
     fn grafana_needs_no_recording_rules() {
         let rules = shipped();
         for rule in &rules {
