@@ -39,8 +39,10 @@ pub(super) struct Attempts<'a> {
     /// The hosts whose latest attempt has failed.
     failing: HashSet<&'a TargetId>,
     error: Option<&'a str>,
-    /// The last lines of the two latest runs that are over, the latest first.
-    outputs: [Option<&'a str>; 2],
+    /// The last line of the latest run that is over.
+    output: Option<&'a str>,
+    /// The different last lines of all runs that are over.
+    outputs: HashSet<Option<&'a str>>,
     /// When the last attempt began.
     pub last: u64,
 }
@@ -84,7 +86,8 @@ impl<'a> Attempts<'a> {
             failures: 0,
             failing: HashSet::new(),
             error: None,
-            outputs: [None; 2],
+            output: None,
+            outputs: HashSet::new(),
             last: first.time,
         }
     }
@@ -109,16 +112,21 @@ impl<'a> Attempts<'a> {
                 self.failures += 1;
                 self.failing.insert(&record.target);
                 self.error = record.error.as_deref();
-                self.outputs = [record.output.as_deref(), self.outputs[0]];
+                self.add_output(record);
             }
             ActionStep::Finished if !self.ended.contains(&subject) => {
-                self.outputs = [record.output.as_deref(), self.outputs[0]];
+                self.add_output(record);
             }
             ActionStep::Ended if record.method != ActionMethod::AgentRestart => {
                 self.ended.insert(subject);
             }
             _ => {}
         }
+    }
+
+    fn add_output(&mut self, record: &'a ActionRecord) {
+        self.output = record.output.as_deref();
+        self.outputs.insert(self.output);
     }
 
     /// Returns whether a drain has not worked, or any attempt of another action has failed.
@@ -156,9 +164,8 @@ impl<'a> Attempts<'a> {
             _ if count > max_exact => format!("more than {max_exact} times"),
             _ => format!("{} times", number(count)),
         };
-        // A line with a timestamp differs in each run.
-        let [output, previous] = self.outputs;
-        let output = output.filter(|_| self.runs <= max_exact || output == previous);
+        // A line with a timestamp changes without end, even if several hosts print it at once.
+        let output = (self.output).filter(|_| self.runs <= max_exact || self.outputs.len() == 1);
         let details = match (self.error, output) {
             (Some(error), Some(output)) => format!(" ({error}; last output: {output})"),
             (Some(error), None) => format!(" ({error})"),

@@ -2,14 +2,15 @@
 //! now, and a closed one those that were drained together.
 
 use std::{
-    collections::{HashMap, HashSet},
+    collections::{BTreeMap, HashMap, HashSet},
     sync::Arc,
 };
 
 use heartprobe_fleet::TargetId;
+use heartprobe_incidents::text::hosts;
 use heartprobe_live::action_reports::{ActionMethod, ActionStep};
 
-use super::{effects::RuleLimit, record::ActionRecord};
+use super::record::ActionRecord;
 
 /// The rule and the service of a host's drain.
 type DrainKey<'a> = (&'a str, &'a Option<String>);
@@ -18,30 +19,95 @@ fn key(record: &ActionRecord) -> DrainKey<'_> {
     (&record.rule, &record.service)
 }
 
-/// Splits records, which are in the order of time. Returns those that are not about a drain that
-/// has ended, and the last steps of the ended drains if no drain is left.
-pub(super) fn without_ended(
-    records: &[Arc<ActionRecord>],
-) -> (Vec<&ActionRecord>, Vec<&ActionRecord>) {
-    let (mut starts, mut ends) = (HashMap::new(), Vec::new());
-    for (position, record) in records.iter().enumerate() {
-        let drain = (&record.target, key(record));
-        match (record.method, record.step) {
-            (ActionMethod::Drain, ActionStep::Started) => {
-                starts.entry(drain).or_insert(position);
-            }
-            (ActionMethod::Drain, ActionStep::Ended) => {
-                ends.extend(starts.remove(&drain).map(|_| &**record));
-            }
-            _ => {}
+/// The state of a host's latest drain.
+#[derive(Clone, Copy)]
+enum DrainState<'a> {
+    Drained,
+    /// The order to drain has failed.
+    Failing,
+    /// The rule ceased to act while that order was failing.
+    Abandoned,
+    Ended(&'a ActionRecord),
+    /// The order to return the host to service has failed.
+    Stuck(&'a ActionRecord),
+}
+
+/// The latest drain of each host and rule, with the position of its first record.
+pub(super) struct Drains<'a>(BTreeMap<(&'a TargetId, DrainKey<'a>), (usize, DrainState<'a>)>);
+
+impl<'a> Drains<'a> {
+    /// Follows records, which are in the order of time.
+    pub fn of(records: &'a [Arc<ActionRecord>]) -> Self {
+        use DrainState::{Abandoned, Drained, Ended, Failing, Stuck};
+
+        let mut drains = BTreeMap::new();
+        let records = records.iter().map(Arc::as_ref).enumerate();
+        for (position, record) in records.filter(|(_, one)| one.method == ActionMethod::Drain) {
+            let drain = (&record.target, key(record));
+            let next = match (drains.get(&drain).copied(), record.step) {
+                (Some((start, Drained | Failing)), ActionStep::Started) => (start, Drained),
+                (_, ActionStep::Started) => (position, Drained),
+                (Some((start, Drained)), ActionStep::Failed) => (start, Failing),
+                (Some((start, Ended(_))), ActionStep::Failed) => (start, Stuck(record)),
+                (Some((start, Failing)), ActionStep::Ended) => (start, Abandoned),
+                (Some((start, Drained | Stuck(_))), ActionStep::Ended) => (start, Ended(record)),
+                _ => continue,
+            };
+            drains.insert(drain, next);
         }
+        Self(drains)
     }
-    let current = records.iter().enumerate().filter(|(position, record)| {
-        let start = || starts.get(&(&record.target, key(record)));
-        record.method != ActionMethod::Drain || start().is_some_and(|start| start <= position)
-    });
-    ends.retain(|_| starts.is_empty());
-    (current.map(|(_, record)| &**record).collect(), ends)
+
+    /// Returns whether the record at a position is about a drain that has worked and is over.
+    pub fn is_past(&self, position: usize, record: &ActionRecord) -> bool {
+        record.method == ActionMethod::Drain
+            && (self.0.get(&(&record.target, key(record)))).is_none_or(|&(start, state)| {
+                position < start || matches!(state, DrainState::Ended(_) | DrainState::Stuck(_))
+            })
+    }
+
+    /// Returns the last steps of the ended drains, if no drain is left.
+    pub fn ends(&self) -> Vec<&'a ActionRecord> {
+        let mut ends = Vec::new();
+        for &(_, state) in self.0.values() {
+            match state {
+                DrainState::Ended(end) => ends.push(end),
+                DrainState::Abandoned => {}
+                _ => return Vec::new(),
+            }
+        }
+        ends
+    }
+
+    /// Returns a time and a text for each rule that has failed to return hosts to service.
+    pub fn failed_returns(&self, has_several_hosts: bool) -> Vec<(u64, String)> {
+        let mut by_rule = BTreeMap::<_, (HashSet<_>, &ActionRecord)>::new();
+        for (&(host, (rule, _)), &(_, state)) in &self.0 {
+            if let DrainState::Stuck(failure) = state {
+                let (stuck, last) = by_rule
+                    .entry(rule)
+                    .or_insert_with(|| (HashSet::new(), failure));
+                stuck.insert(host);
+                if failure.time > last.time {
+                    *last = failure;
+                }
+            }
+        }
+        let texts = by_rule.into_iter().map(|(rule, (stuck, last))| {
+            let object = if has_several_hosts {
+                hosts(stuck.len() as u32)
+            } else {
+                "the host".to_owned()
+            };
+            let error = last.error.as_ref().map(|error| format!(" ({error})"));
+            let error = error.unwrap_or_default();
+            (
+                last.time,
+                format!("rule {rule} failed to return {object} to service{error}"),
+            )
+        });
+        texts.collect()
+    }
 }
 
 /// Returns the highest number of hosts that were drained at one time, and at least 1.
@@ -65,17 +131,11 @@ pub(super) fn peak(records: &[Arc<ActionRecord>]) -> usize {
     peak
 }
 
-/// Says that no host is drained any more, and which limit has returned the hosts to service.
-pub(super) fn ended_text(has_several_hosts: bool, limit: Option<RuleLimit>) -> String {
-    let reason = match limit {
-        Some(RuleLimit::NoneUp) => "no host of the group is up, so ",
-        Some(RuleLimit::AtMost) => "at_most is reached, so ",
-        Some(RuleLimit::PerMinute) | None => "",
-    };
-    let drains = if has_several_hosts {
-        "all drains"
+/// Says that no host is drained any more.
+pub(super) const fn ended_text(has_several_hosts: bool) -> &'static str {
+    if has_several_hosts {
+        "all drains ended"
     } else {
-        "the drain"
-    };
-    format!("{reason}{drains} ended")
+        "the drain ended"
+    }
 }

@@ -33,6 +33,18 @@ pub enum RuleLimit {
     NoneUp,
 }
 
+impl RuleLimit {
+    /// Says that this limit holds a rule back.
+    pub(super) fn text(self, rule: &str) -> String {
+        let reason = match self {
+            Self::AtMost => " by at_most",
+            Self::PerMinute => " by per_minute",
+            Self::NoneUp => ", because no host of the group is up",
+        };
+        format!("rule {rule} held back{reason}")
+    }
+}
+
 /// The hosts and services that one rule acts on or holds back.
 #[derive(Debug)]
 pub struct RuleEffects {
@@ -108,17 +120,7 @@ impl RuleEffects {
         let attempts = Attempts::of(records.iter().map(Arc::as_ref)).pop();
         let rule = &self.rule;
         let (effect, text) = match (limit, &attempts) {
-            (Some(limit), _) => {
-                let reason = match limit {
-                    RuleLimit::AtMost => " by at_most",
-                    RuleLimit::PerMinute => " by per_minute",
-                    RuleLimit::NoneUp => ", because no host of the group is up",
-                };
-                (
-                    EffectKind::HeldBack,
-                    format!("rule {rule} held back{reason}"),
-                )
-            }
+            (Some(limit), _) => (EffectKind::HeldBack, limit.text(rule)),
             (None, Some(attempts))
                 if self.method != ActionMethod::Drain || attempts.has_failed() =>
             {

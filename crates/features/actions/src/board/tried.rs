@@ -1,7 +1,5 @@
 //! What an incident says has been tried: "drained; rule restart ran twice, last at 12:54".
 
-use std::sync::Arc;
-
 use heartprobe_incidents::{Incident, IncidentKind, WrittenTime};
 use heartprobe_live::{
     action_reports::TriedActions,
@@ -14,7 +12,7 @@ use heartprobe_live::{
 use super::{
     ActionBoard,
     attempts::{Attempts, HostCount, MAX_EXACT},
-    drains,
+    drains::{self, Drains},
     episode::has_several_hosts,
 };
 
@@ -42,11 +40,11 @@ impl ActionBoard {
             return None;
         }
         let records = self.of_members(incident, others);
-        let (counted, ends) = match incident.headline.ended {
-            None => drains::without_ended(&records),
-            Some(_) => (records.iter().map(Arc::as_ref).collect(), Vec::new()),
-        };
-        let all = Attempts::of(counted.into_iter());
+        let (drains, is_open) = (Drains::of(&records), incident.headline.ended.is_none());
+        let counted = records.iter().enumerate();
+        let counted =
+            counted.filter(|(position, one)| !(is_open && drains.is_past(*position, one)));
+        let all = Attempts::of(counted.map(|(_, record)| &**record));
         let known = incident.members.len().max(incident.keys.len());
         let host_count = if !has_several_hosts(incident) {
             HostCount::Omitted
@@ -64,12 +62,22 @@ impl ActionBoard {
             let text = attempts.text(host_count, max_exact);
             (attempts.last, attempts.runs, text)
         });
-        let ended = ends.last().map(|last| {
-            let limit = ends.iter().find_map(|end| self.limit_on(end));
-            let text = drains::ended_text(has_several_hosts(incident), limit);
-            (last.time, 1, text)
+        let ends = if is_open { drains.ends() } else { Vec::new() };
+        let ended = ends.iter().map(|end| end.time).max().map(|time| {
+            let text = drains::ended_text(has_several_hosts(incident));
+            // The limit applies now. No record says whether it also ended the drains.
+            let limit = (ends.iter()).find_map(|end| Some(self.limit_on(end)?.text(&end.rule)));
+            (
+                time,
+                limit.map_or_else(|| text.to_owned(), |limit| format!("{limit}; {text}")),
+            )
         });
-        let mut parts: Vec<_> = parts.chain(ended).collect();
+        let returns = ended
+            .into_iter()
+            .chain(drains.failed_returns(has_several_hosts(incident)));
+        let mut parts: Vec<_> = parts
+            .chain(returns.map(|(time, text)| (time, 1, text)))
+            .collect();
         parts.sort_by_key(|&(last, ..)| last);
         let &(last, runs, _) = parts.last()?;
         let texts: Vec<_> = parts.into_iter().map(|(.., text)| text).collect();

@@ -39,7 +39,7 @@ fn open_incident_counts_the_hosts_that_are_drained_now() {
     board.effects.store(vec![rule.into()].into());
     assert_eq!(
         tried(&board, &incident),
-        "no host of the group is up, so all drains ended at 04:26:43"
+        "rule drain held back, because no host of the group is up; all drains ended at 04:26:43"
     );
 
     drain_all(&ALL[3..], 100, Started);
@@ -48,6 +48,55 @@ fn open_incident_counts_the_hosts_that_are_drained_now() {
     assert_eq!(
         tried(&board, &closed(incident, 101)),
         "up to 3 hosts drained at 04:28:20"
+    );
+}
+
+#[test]
+fn end_of_a_drain_hides_no_failure() {
+    let failed = "rule drain failed (exit 255) at 04:26:41";
+    let stuck = "rule drain failed to return the host to service (exit 255) at 04:26:43";
+    let cases: [(&[_], _); 6] = [
+        (&[Started, Failed, Ended], failed),
+        (&[Started, Failed, Ended, Failed], failed),
+        (
+            &[Started, Failed, Started, Ended],
+            "the drain ended at 04:26:44",
+        ),
+        (&[Started, Ended, Failed], stuck),
+        (
+            &[Started, Ended, Failed, Ended],
+            "the drain ended at 04:26:44",
+        ),
+        (&[Started, Ended, Failed, Started], "drained at 04:26:44"),
+    ];
+    for (steps, expected) in cases {
+        let board = board(&[]);
+        for (second, &step) in (1..).zip(steps) {
+            drain(&board, "a", second, step);
+        }
+        assert_eq!(tried(&board, &outage_of(&["a"])), expected, "{steps:?}");
+    }
+
+    let board = board(&[(1, Drain, Started), (2, Drain, Ended), (3, Drain, Failed)]);
+    let resolved = closed(outage_of(&["a"]), 2);
+    assert_eq!(tried(&board, &resolved), format!("drained; {stuck}"));
+    drain(&board, "b", 4, Started);
+    drain(&board, "b", 5, Ended);
+    assert_eq!(
+        tried(&board, &outage_of(&["a", "b"])),
+        "rule drain failed to return 1 host to service (exit 255) at 04:26:43"
+    );
+}
+
+#[test]
+fn present_limit_is_not_the_cause_of_an_earlier_end() {
+    let board = board(&[(1, Drain, Started), (2, Drain, Ended)]);
+    let relapsed = vec![(Subject::Target(host("a")), Some(RuleLimit::AtMost))];
+    let rule = RuleEffects::new("drain".into(), Drain, relapsed);
+    board.effects.store(vec![rule.into()].into());
+    assert_eq!(
+        tried(&board, &outage_of(&["a"])),
+        "rule drain held back by at_most; the drain ended at 04:26:42"
     );
 }
 
@@ -169,5 +218,30 @@ fn page_has_the_last_line_of_the_latest_run() {
         texts[2], texts[4],
         "a changing line makes no endless series"
     );
-    assert!(series(9, "8").ends_with("last output: 8)"));
+}
+
+#[test]
+fn series_keeps_a_line_only_if_all_runs_on_all_hosts_printed_it() {
+    let texts = |line: fn(i64) -> String| {
+        let (live, incident) = (sample().live, outage_of(&["a", "b"]));
+        let board = ActionBoard::attach(&live);
+        let texts = (1..10).map(|minute| {
+            for name in ["a", "b"] {
+                let step = if minute == 1 { Started } else { Repeated };
+                board.log.add(record(name, 60 * minute, Command, step));
+                board.log.add(ActionRecord {
+                    output: Some(line(minute).into()),
+                    ..record(name, 60 * minute + 1, Command, ActionStep::Finished)
+                });
+            }
+            live.alert_text(&incident)
+        });
+        let mut texts: Vec<_> = texts.collect();
+        texts.dedup();
+        texts
+    };
+    let (changing, constant) = (texts(|at| at.to_string()), texts(|_| "declined".into()));
+    assert_eq!([changing.len(), constant.len()], [3, 3], "{changing:?}");
+    assert!(changing[2].ends_with("more than 5 times on 2 hosts"));
+    assert!(constant[2].ends_with("(last output: declined)"));
 }
