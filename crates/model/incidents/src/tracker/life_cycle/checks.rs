@@ -3,7 +3,7 @@
 
 use std::{cmp::Reverse, time::Duration};
 
-use heartprobe_verdicts::check_failure::FailedCheck;
+use heartprobe_verdicts::{agent_note::REPEAT_INTERVAL, check_failure::FailedCheck};
 use probe_common::index::TargetIndex;
 
 use super::{figures::note_crash_loop, ledger::Ledger};
@@ -11,7 +11,7 @@ use crate::{
     IncidentKind, Pattern, ServiceFault,
     tracker::{
         clocks::Clocks,
-        values::{Clock, OpenIncident, ServiceClock, Step},
+        values::{Clock, OpenIncident, ServiceClock, Step, Times},
     },
 };
 
@@ -26,7 +26,9 @@ const SAMPLE: usize = 100;
 const GRACE: Duration = Duration::from_secs(4);
 
 pub fn update(step: &Step<'_>, ledger: &mut Ledger, clocks: &Clocks) {
-    let clock = ledger.clock;
+    let Times {
+        clock, watching, ..
+    } = ledger.times();
     if step.view.fleet().services.is_empty() {
         return;
     }
@@ -43,7 +45,7 @@ pub fn update(step: &Step<'_>, ledger: &mut Ledger, clocks: &Clocks) {
                 let host: Vec<_> = open.affected().collect();
                 note_crash_loop(step, open, &host);
             }
-            read(step, open, clocks, clock);
+            read(step, open, clocks, clock, watching);
         }
     }
 }
@@ -79,7 +81,7 @@ fn of_member(
     Some(checks)
 }
 
-fn read(step: &Step<'_>, open: &mut OpenIncident, clocks: &Clocks, clock: Clock) {
+fn read(step: &Step<'_>, open: &mut OpenIncident, clocks: &Clocks, clock: Clock, watching: Clock) {
     let sample = open.affected().step_by(open.members.len() / SAMPLE + 1);
     let found: Vec<_> = (sample.filter_map(|host| of_member(step, open, clocks, host))).collect();
     let has_dead = !found.is_empty();
@@ -93,7 +95,8 @@ fn read(step: &Step<'_>, open: &mut OpenIncident, clocks: &Clocks, clock: Clock)
         (Some(new), Some(old)) => {
             !is_alike(new, old) || new.failure.output.is_empty() != old.failure.output.is_empty()
         }
-        (None, Some(_)) => is_unexplained && clock >= since + GRACE,
+        // A monitor that has just started has yet to hear the reasons again.
+        (None, Some(_)) => is_unexplained && clock >= since.max(watching + REPEAT_INTERVAL) + GRACE,
         (new, None) => new.is_some(),
     };
     if is_news {
