@@ -160,6 +160,19 @@ fn group_pages_if_it_loses_the_last_host_of_a_service() {
 }
 
 #[test]
+fn group_does_not_page_if_the_service_returns_on_another_host() {
+    let pages = play(2, WEB, |hosts| {
+        hosts.fail([0], "app");
+        hosts.run(200);
+        hosts.remove(&[1]);
+        hosts.run(60);
+        hosts.set([0], "app", None);
+        hosts.run(400);
+    });
+    assert_eq!(rules(&pages), [Rule::Deadline]);
+}
+
+#[test]
 fn scaling_in_makes_no_last_host() {
     let pages = play(2, WEB, |hosts| {
         hosts.remove(&[1]);

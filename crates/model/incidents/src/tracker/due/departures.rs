@@ -1,7 +1,5 @@
 //! Writes the records of hosts that leave, which say whether a page is still owed.
 
-use std::collections::BTreeMap;
-
 use heartprobe_fleet::{Group, label_texts};
 use probe_common::index::TargetIndex;
 
@@ -12,53 +10,9 @@ use crate::{
         clocks::known::KnownHosts,
         inventory::records::HostRecord,
         thresholds::MAX_REMOVED,
-        values::{Clock, Past, RemovedHost, group_of, has},
+        values::{Clock, Past, RemovedHost},
     },
 };
-
-/// Returns the groups in which a service works on one of the sorted `removed` hosts, and is dead on
-/// all others that answer.
-pub fn groups_that_lose_a_service<'a>(
-    known: KnownHosts<'a>,
-    census: &Census,
-    removed: &[TargetIndex],
-) -> Vec<&'a str> {
-    let is_dead =
-        |host, name| (known.clocks.get(host)).is_some_and(|state| state.services.is_dead(name));
-    let mut working = BTreeMap::new();
-    for &host in removed {
-        let is_excused = matches!(
-            census.standing(host),
-            Standing::Maintenance | Standing::Stale | Standing::Announced
-        ) && !census.entry(host).is_by_service;
-        if let Some(group) = census.group_of(host).filter(|_| !is_excused)
-            && census[group].tally.with_dead_services() > 0
-            && census[group].count(&[Standing::Up]) as usize <= removed.len()
-        {
-            let names = known
-                .fleet
-                .services_of(host)
-                .map(|(_, service)| &*service.name);
-            working.extend(
-                names
-                    .filter(|name| !is_dead(host, name))
-                    .map(|name| ((group, name), host)),
-            );
-        }
-    }
-    working.retain(|&(group, name), _| {
-        let mut others = known.clocks.iter().filter(|&(host, _)| {
-            census.group_of(host) == Some(group)
-                && census.entry(host).is_by_service
-                && !has(removed, host)
-        });
-        others.all(|(_, state)| state.services.is_dead(name))
-    });
-    working
-        .into_values()
-        .map(|host| group_of(known.fleet, host))
-        .collect()
-}
 
 /// Describes hosts that have `left`, or else are saved for the next run.
 pub fn records_of(

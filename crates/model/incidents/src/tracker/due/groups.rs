@@ -15,8 +15,7 @@ use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    census::{Census, DomainIndex},
-    departures,
+    census::{Census, DomainIndex, tally::Entry},
     elastic::ElasticGroups,
     headcount::{self, Headcount},
     standing::Standing,
@@ -41,9 +40,9 @@ pub struct GroupMemory {
     pub removed: Clock,
     /// Whether hosts without an excuse were removed since the group last had enough.
     pub has_lost_hosts: bool,
-    /// Whether a service worked only on those hosts.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub has_lost_service: bool,
+    /// The services that worked on those hosts, and have worked on no other since.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub lost_services: BTreeSet<String>,
 }
 
 #[derive(Debug)]
@@ -140,6 +139,7 @@ impl Groups {
             clock,
             changed.iter().copied().filter(lacks_hosts),
         );
+        self.find_lost_services(known, census, &changed);
         for domain in changed {
             let name = self.all[domain].name.clone();
             let (key, none_up) = (Group::key(&name), self.elastic.none_up_since(&name));
@@ -164,6 +164,40 @@ impl Groups {
         }
     }
 
+    /// Forgets the lost services of these groups that work on a host with other dead services.
+    fn find_lost_services(
+        &mut self,
+        known: KnownHosts<'_>,
+        census: &Census,
+        groups: &BTreeSet<DomainIndex>,
+    ) {
+        let is_unclear = |&domain: &DomainIndex| {
+            census[domain].count(&[Standing::Up]) == 0
+                && census[domain].tally.with_dead_services() > 0
+                && (self.memories.get(&*self.all[domain].name))
+                    .is_some_and(|memory| !memory.lost_services.is_empty())
+        };
+        let mut unclear: HashSet<_> = groups.iter().copied().filter(is_unclear).collect();
+        if unclear.is_empty() {
+            return;
+        }
+        for (host, state) in known.clocks.iter() {
+            if let Some(domain) = census
+                .group_of(host)
+                .filter(|domain| unclear.contains(domain))
+                && census.entry(host).is_by_service
+                && let Some(memory) = self.memories.get_mut(&*self.all[domain].name)
+            {
+                memory
+                    .lost_services
+                    .retain(|name| state.services.is_dead(name));
+                if memory.lost_services.is_empty() {
+                    unclear.remove(&domain);
+                }
+            }
+        }
+    }
+
     /// Starts or stops the clock of one group. Returns its shortage without a deadline.
     fn shortage(
         &mut self,
@@ -180,12 +214,10 @@ impl Groups {
         let (name, key, needed) = (&*group.name, Group::key(&group.name), needed(group));
         let (mut up, is_elastic) = (counts.count(&[Up]), group.min_up.is_some());
         // Services that have paged do not run the group's clock, or they would hide or hasten its
-        // next failure. But their hosts are no replacement for those that the group has lost.
-        let (has_lost_hosts, has_lost_service) = (self.memories.get(name))
-            .map_or((false, false), |memory| {
-                (memory.has_lost_hosts, memory.has_lost_service)
-            });
-        if !(is_elastic || has_lost_service || has_lost_hosts && self.is_short(name)) {
+        // next failure. But their hosts do not replace one that took the last of a service along.
+        let memory = self.memories.get(name);
+        let has_lost_hosts = memory.is_some_and(|memory| memory.has_lost_hosts);
+        if !is_elastic && memory.is_none_or(|memory| memory.lost_services.is_empty()) {
             up += counts.tally.count_by_service(&[Announced]);
         }
         let labels = if up < needed {
@@ -207,7 +239,8 @@ impl Groups {
         let working = up + hosts.silent;
         if working >= needed || name == AUTO_GROUP && counts.listed() == 0 {
             if let Some(memory) = memory {
-                (memory.has_lost_hosts, memory.has_lost_service) = (false, false);
+                memory.has_lost_hosts = false;
+                memory.lost_services.clear();
             }
             time.end(clock);
             return None;
@@ -348,16 +381,22 @@ impl Groups {
                 memory.recipients.clear();
             }
             add_recipient(known, &mut memory.recipients, host);
-            memory.has_lost_hosts |= !matches!(
-                census.standing(host),
-                Standing::Maintenance | Standing::Stale
-            );
-        }
-        for group in departures::groups_that_lose_a_service(known, census, removed) {
-            self.memories
-                .entry(group.to_owned())
-                .or_default()
-                .has_lost_service = true;
+            let Entry {
+                standing,
+                is_by_service,
+            } = census.entry(host);
+            let is_lost = !matches!(standing, Standing::Maintenance | Standing::Stale);
+            memory.has_lost_hosts |= is_lost;
+            if is_lost && (is_by_service || standing != Standing::Announced) {
+                let services = known.clocks.get(host).map(|state| &state.services);
+                for (_, service) in known.fleet.services_of(host) {
+                    if !memory.lost_services.contains(&*service.name)
+                        && services.is_none_or(|services| !services.is_dead(&service.name))
+                    {
+                        memory.lost_services.insert(service.name.to_string());
+                    }
+                }
+            }
         }
     }
 }
