@@ -241,13 +241,14 @@ impl<'a> Details<'a> {
                 "calls {claimed} hosts drained, but {most} are for it"
             ));
         }
-        let is_alone = alert.notice.scope.starts_with("service=") && self.named == 1 << POSTGRES;
-        let mut period = before(self.now + LAG, 2 * LAG);
-        let is_out = |time| {
-            (self.record.drained.get(time as usize)).is_some_and(|out| out & alert.hosts != 0)
-        };
-        (is_exact && is_alone && claimed == 0 && settings.monitors == 1 && period.all(is_out))
-            .then(|| "omits that its host is drained".into())
+        // In a part of a scope, other incidents may have the drained hosts.
+        let has_all = self.notice.affected == alert.hosts.count_ones();
+        let is_known = is_exact && has_all && self.named == 1 << POSTGRES && settings.monitors == 1;
+        let drained_at = |time| self.record.drained.get(time as usize).copied().unwrap_or(0);
+        let period = before(self.now + LAG, 2 * LAG).map(drained_at);
+        let least = period.fold(alert.hosts, |all, out| all & out).count_ones();
+        (is_known && claimed < least)
+            .then(|| format!("calls {claimed} hosts drained, but {least} have been for a while"))
     }
 
     fn wrong_restarts(&self, by: Restarter) -> Option<String> {

@@ -131,9 +131,8 @@ impl Comparison {
         });
         // After a first difference, the two plays have other histories.
         let time = with.iter().chain(&without).map(|page| page.written).min()?;
-        let earlier = alerts[0].iter().filter(|alert| {
-            alert.is_page() && alert.hosts & *DATABASES != 0 && alert.written < time
-        });
+        let earlier = alerts[0].iter().filter(is_of_later_fault);
+        let earlier = earlier.filter(|page| page.written < time);
         if self.is_close_call(time, 1) || earlier.count() >= PAGES_BEFORE_BACKOFF {
             return None;
         }
@@ -163,7 +162,9 @@ impl Comparison {
             steps.any(|(time, pair)| pair[0] != pair[1] && is_near(time))
         };
         // A drain takes a whole host out, so the page for its death mentions a drain that holds.
-        let is_still_drained = has(self.lasting.fault.services(), POSTGRES) && one.kind == "down";
+        let is_still_drained = has(self.lasting.fault.services(), POSTGRES)
+            && one.kind == "down"
+            && pages[0].hosts & self.lasting.hosts != 0;
         let same_drains = self.alone.settings.balancer
             || is_still_drained
             || one.drained() == other.drained()

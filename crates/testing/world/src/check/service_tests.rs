@@ -63,7 +63,7 @@ fn each_detail_of_a_page_must_be_true() {
         (timeout, "scrape exited with 22", "the reason of exporter"),
         (timeout, "pg_isready exited with 2", "does not have"),
         ("drained", "2 hosts drained", "calls 2 hosts drained"),
-        ("drained", "watched", "omits that its host is drained"),
+        ("drained", "watched", "calls 0 hosts drained, but 1"),
         ("ran once", "ran twice", "rule revive ran 2 times"),
         ("ran once", "ran once on 2 hosts", "on 2 hosts"),
         ("ran once", "waits", "rule revive ran 0 times"),
