@@ -28,8 +28,7 @@ type FailuresByKey = HashMap<u64, KnownFailure>;
 pub struct KnownFailure {
     /// Why it fails.
     pub reason: Arc<CheckFailure>,
-    /// Whether the agent has announced a restart because of it, without which the service would
-    /// be dead by now.
+    /// Whether the agent has announced a restart because of it.
     pub is_restarting: bool,
 }
 

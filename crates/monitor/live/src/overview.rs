@@ -3,7 +3,7 @@
 use std::{
     collections::{BTreeMap, HashSet},
     sync::Arc,
-    time::SystemTime,
+    time::{Duration, SystemTime},
 };
 
 use heartprobe_fleet::{Fleet, ParentState, Service, Target};
@@ -126,12 +126,16 @@ impl Overview<'_> {
     /// Returns the failed check of a service that is `critical` and not `dead` only because its
     /// agent has announced a restart for that failure.
     pub fn failed_restart(&self, service: ServiceIndex) -> Option<FailedCheck> {
-        let is_critical = self.service_verdict(service).state() == State::Critical;
-        let service = self.fleet.service(service).filter(|_| is_critical)?;
-        self.own
-            .live
-            .check_failures
-            .of_restart(&self.fleet, service)
+        let verdict = self.service_verdict(service);
+        let service =
+            (self.fleet.service(service)).filter(|_| verdict.state() == State::Critical)?;
+        let check = (self.own.live.check_failures).of_restart(&self.fleet, service)?;
+        // Only its observers know a timeout that the agent has chosen.
+        let timeout = self.service_reading(service).map_or_else(
+            || Duration::from_nanos(service.policy.limits(0).timeout),
+            |reading| reading.session_timeout(),
+        );
+        (self.own.age(verdict.since()) >= timeout).then_some(check)
     }
 
     /// Returns the services that are not up, in ascending order, without reading the others.

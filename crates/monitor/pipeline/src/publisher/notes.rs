@@ -16,7 +16,6 @@ use heartprobe_time::Moment;
 use heartprobe_verdicts::{
     agent_note::{HeardNotes, LastHeartbeat, RestartNote},
     cause::Cause,
-    session::SessionPolicy,
     verdict::State,
 };
 use probe_common::{index::ServiceIndex, wire::Message};
@@ -34,7 +33,6 @@ struct NotedService {
     /// Its cluster-wide key.
     key: u64,
     heard: HeardNotes,
-    policy: SessionPolicy,
     published: Option<KnownFailure>,
 }
 
@@ -67,13 +65,7 @@ impl NotedService {
             .row(live.observed.table.rows(), service)
             .newest_beat();
         let restart = sessions.details(service).restart;
-        // The agent repeats its announcement, so the last beat is later than the failure.
-        let verdict = live.published.service_verdicts.get(service);
-        let announced = (verdict.state() == State::Critical).then(|| verdict.since());
-        let failed = announced.map_or(Moment(beat.at), |since| since.min(Moment(beat.at)));
-        restart.is_announced_by(beat.seq)
-            && !restart.is_announced_by_other(now)
-            && now.since(failed) >= self.policy.limits(beat.session).timeout
+        restart.is_announced_by(beat.seq) && !restart.is_announced_by_other(now)
     }
 }
 
@@ -113,13 +105,12 @@ impl Publisher {
         let known = self.fleet.service(service);
         let has_room = self.notes.0.len() < MAX_SERVICES || self.notes.0.contains_key(&service);
         let key = known.and_then(|known| self.fleet.service_key(known));
-        let Some((key, known)) = key.zip(known).filter(|_| has_room) else {
+        let Some(key) = key.filter(|_| has_room) else {
             return;
         };
         let noted = self.notes.0.entry(service).or_insert_with(|| NotedService {
             key,
             heard: HeardNotes::default(),
-            policy: known.policy,
             published: None,
         });
         let beat = last_heartbeat(&self.live, service);

@@ -157,6 +157,7 @@ fn only_a_restart_that_the_failing_agent_announced_is_a_failure() {
     const SECOND: u64 = 1_000_000_000;
     let is_failure = |is_same_agent: bool, is_planned: bool, seconds: u64| {
         let mut noted = Noted::new();
+        noted.now = heartprobe_os::clock::monotonic().saturating_sub((seconds + 1) * SECOND);
         let (beat, live) = (noted.tick(), noted.publisher.live.clone());
         let sessions = &live.observed.sessions;
         (sessions.row(live.observed.table.rows(), APP)).open_session(&beat, noted.now.0);
@@ -175,14 +176,10 @@ fn only_a_restart_that_the_failing_agent_announced_is_a_failure() {
         sessions.set_state(APP, State::Critical);
         noted.judge(Some(APP), State::Critical, Cause::RestartAnnounced);
         noted.fail("a");
-        (noted.publisher.notes).review_all(&live, noted.now + seconds * SECOND);
         live.overview().failed_restart(APP).is_some()
     };
     assert!(is_failure(true, false, 15));
-    assert!(
-        !is_failure(true, false, 10),
-        "its session has not timed out"
-    );
+    assert!(!is_failure(true, false, 0), "its session has not timed out");
     assert!(!is_failure(false, false, 15), "it starts after a reboot");
     assert!(!is_failure(true, true, 15), "an operator has stopped it");
 }
