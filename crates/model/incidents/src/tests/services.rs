@@ -102,6 +102,22 @@ fn death_does_not_delay_the_page_of_a_service() {
 }
 
 #[test]
+fn service_that_keeps_failing_after_a_reboot_also_counts_the_reboot() {
+    let pages = play(6, WEB, |hosts| {
+        hosts.kill([1]);
+        hosts.run(60);
+        hosts.revive(1);
+        for _ in 0..3 {
+            hosts.run(200);
+            hosts.fail([1], "app");
+            hosts.run(25);
+            hosts.set([1], "app", None);
+        }
+    });
+    assert_eq!(rules(&pages), [Rule::Deadline], "{pages:?}");
+}
+
+#[test]
 fn pages_of_one_service_start_no_backoff_for_another() {
     let mut hosts = Hosts::new(20, WEB);
     for host in 0..3 {

@@ -197,6 +197,11 @@ impl Hosts {
         }
     }
 
+    pub fn revive(&mut self, host: u32) {
+        self.verdicts.down.remove(&host);
+        self.touch(host);
+    }
+
     pub fn remove(&mut self, hosts: &[u32]) {
         let old = self.verdicts.fleet();
         let targets = (0..).zip(old.targets.iter().cloned());

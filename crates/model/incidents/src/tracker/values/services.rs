@@ -23,7 +23,7 @@ use crate::{
 pub struct ServiceClock {
     name: String,
     downtime: Downtime,
-    /// For how long its host had lately been silent when its present outage began.
+    /// For how long its host had lately been silent when one of its outages began.
     #[serde(default, skip_serializing_if = "Duration::is_zero")]
     after_silence: Duration,
     /// Whether its present restart is for a failed check. The reason may be withdrawn earlier.
@@ -103,7 +103,9 @@ impl ServiceClock {
             let since =
                 clock.saturating_sub(fault.since.map_or(Duration::ZERO, |time| step.age_of(time)));
             self.downtime.begin(since, since, resolve_after);
-            (self.noticed, self.after_silence) = (clock, host.silence.sum_at(since, resolve_after));
+            self.noticed = clock;
+            self.after_silence =
+                (self.after_silence).max(host.silence.sum_at(since, resolve_after));
         }
         self.has_failed_check |= matches!(fault.state, ServiceState::FailedRestarting(_));
         self.state = Some(match fault.state {
