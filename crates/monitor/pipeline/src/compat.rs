@@ -35,7 +35,8 @@ pub fn digest_of_sessions(live: &Live, fleet: &Fleet) -> u64 {
         let is_long = service.policy.limits(newest.session).is_long_session();
         let is_silent = sessions.silence(rows, index, now).is_some();
         let state = sessions.state(index) as u8;
-        (state, is_silent, is_long.then_some(newest.at)).hash(&mut digest);
+        let restart = sessions.details(index).restart.until(newest.seq);
+        (state, is_silent, restart.0, is_long.then_some(newest.at)).hash(&mut digest);
     }
     digest.finish()
 }

@@ -22,13 +22,15 @@ const NEWER: Supplement = Supplement {
 #[derive(Debug, PartialEq, Eq)]
 pub struct Outline {
     revision: u64,
+    /// Whether figures keep changing. When they stop, no later write would renew the file.
+    is_changing: bool,
     /// The id, severity, wave and number of affected hosts of each incident.
     incidents: Vec<(String, Severity, u32, u32)>,
 }
 
 impl Outline {
     /// Returns that of a tracker with this revision and these open incidents.
-    pub fn of(revision: u64, open: &[Arc<Incident>]) -> Self {
+    pub fn of(revision: u64, is_changing: bool, open: &[Arc<Incident>]) -> Self {
         let incidents = open.iter().map(|incident| {
             let headline = &incident.headline;
             let id = headline.id.clone();
@@ -36,6 +38,7 @@ impl Outline {
         });
         Self {
             revision,
+            is_changing,
             incidents: incidents.collect(),
         }
     }
@@ -93,7 +96,7 @@ fn file_is_replaced_only_for_a_new_outline_and_the_newest_version_is_read() {
     ] {
         let json = format!(r#"{{"format": 1, "open": [], "written": {time}}}"#);
         let open = OpenIncidents::parse(json.as_bytes()).unwrap();
-        let outline = revision.map(|revision| Outline::of(revision, &[]));
+        let outline = revision.map(|revision| Outline::of(revision, true, &[]));
         file.write(folder, &open, outline).unwrap();
         base = if is_replaced { time } else { base };
         let replaced = FILE.read(folder, |json| OpenIncidents::parse(&json));

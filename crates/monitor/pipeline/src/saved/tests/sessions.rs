@@ -114,4 +114,8 @@ fn counters_get_all_that_release_0_9_0_needs_to_judge_a_service() {
     assert!(!is_rewritten());
     run.beat(0, 2, Moment(3 * SECOND));
     assert!(is_rewritten(), "its end");
+    let mut details = sessions.details(often);
+    (details.edit().restart).announce_for_other(600_000, Moment(3 * SECOND));
+    sessions.remember(often, sessions.epoch(often), &details);
+    assert!(is_rewritten(), "a restart that another process announces");
 }
