@@ -10,11 +10,8 @@ pub const MAX_AGE_OF_COVERAGE: Duration = Duration::from_mins(5);
 
 /// Returns how many jobs have a fault. When that changes, the records are saved before
 /// [`MAX_AGE_OF_COVERAGE`], so that such a release does not excuse a missed run that has paged.
-pub fn faulty_jobs(board: &JobBoard) -> usize {
-    board
-        .survey(board.current_coverage().end())
-        .faulty()
-        .count()
+pub fn faulty_jobs(board: &JobBoard) -> u64 {
+    board.last_faulty()
 }
 
 /// Returns whether `stored` is how 0.2.0 wrote this rhythm, which has a POSIX zone.

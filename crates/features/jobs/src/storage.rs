@@ -141,7 +141,7 @@ fn read_files(folder: &Path) -> Option<SavedJobs> {
 }
 
 /// A [`JobBoard::version`], and the [`compat::faulty_jobs`] at that time.
-type Revision = (u64, usize);
+type Revision = (u64, u64);
 
 /// The files.
 struct JobFiles {
