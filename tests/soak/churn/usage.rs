@@ -101,7 +101,9 @@ impl Usage {
             threads: threads as f64,
             files: sizes.len() as f64,
             stored: sizes.iter().sum::<u64>() as f64,
-            written: written.and_then(|text| text.parse().ok()).unwrap_or(0.0),
+            written: written
+                .and_then(|text| text.parse().ok())
+                .expect("/proc counts the written bytes"),
             ..Self::default()
         }
     }
