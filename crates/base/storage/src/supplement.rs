@@ -10,9 +10,9 @@
 
 use std::{
     cmp::Reverse,
-    fs::File,
+    fs::{self, File},
     io::{self, Read as _, Write},
-    os::unix::fs::OpenOptionsExt as _,
+    os::unix::fs::{MetadataExt as _, OpenOptionsExt as _},
     path::{Path, PathBuf},
     time::{Duration, Instant},
 };
@@ -55,7 +55,16 @@ impl Supplement {
     /// is written only after a new base.
     pub fn read(&self, folder: &Path, base: u64) -> Option<Vec<u8>> {
         let open = |path: PathBuf| {
-            let mut file = GzDecoder::new(File::open(path).ok()?);
+            let content = fs::read(&path).inspect_err(|error| {
+                if error.kind() != io::ErrorKind::NotFound {
+                    let _ = unread::set_aside(&path);
+                    tracing::warn!(
+                        "cannot read {}: {error}; the last minutes of the previous run may be lost",
+                        path.display()
+                    );
+                }
+            });
+            let mut file = GzDecoder::new(io::Cursor::new(content.ok()?));
             let mut header = [[0; 8]; 2];
             file.read_exact(header.as_flattened_mut()).ok()?;
             let [version, count] = header.map(u64::from_le_bytes);
@@ -103,6 +112,11 @@ impl SupplementWriter {
     pub fn write(&mut self, write: &dyn Fn(&mut dyn Write) -> io::Result<()>) -> io::Result<()> {
         let path = &self.paths[(self.count % 2) as usize];
         unread::check(path)?;
+        // A restored backup may have left a link, or a file that others can read.
+        let is_foreign = |found: fs::Metadata| !found.is_file() || found.mode() & 0o777 != 0o600;
+        if self.count < 2 && fs::symlink_metadata(path).is_ok_and(is_foreign) {
+            file::remove(path)?;
+        }
         // The reader ignores what a longer content has left at the end.
         let mut options = File::options();
         options.write(true).create(true).truncate(false).mode(0o600);
@@ -130,8 +144,6 @@ impl SupplementWriter {
 
 #[cfg(test)]
 mod tests {
-    use std::{fs, os::unix::fs::MetadataExt as _};
-
     use super::*;
 
     const NOTES: Supplement = Supplement {
@@ -145,6 +157,24 @@ mod tests {
 
     fn read(folder: &Path, base: u64) -> Option<String> {
         String::from_utf8(NOTES.read(folder, base)?).ok()
+    }
+
+    #[test]
+    fn unreadable_file_is_set_aside_and_a_link_is_not_followed() {
+        let storage = tempfile::tempdir().unwrap();
+        let (folder, other) = (storage.path(), storage.path().join("other"));
+        let [first, second] = NOTES.paths(folder);
+        fs::create_dir(&first).unwrap();
+        fs::write(&other, "kept").unwrap();
+        std::os::unix::fs::symlink(&other, second).unwrap();
+        assert_eq!(read(folder, 1), None);
+        assert!(!first.exists());
+        let mut writer = NOTES.writer(folder, 1);
+        for text in ["a", "b"] {
+            write(&mut writer, text).unwrap();
+        }
+        assert_eq!(read(folder, 1).unwrap(), "b");
+        assert_eq!(fs::read_to_string(other).unwrap(), "kept");
     }
 
     #[test]
