@@ -69,6 +69,8 @@ impl StepFile {
         let lines = self.lines.map(|lines| lines + new.len());
         let lines = lines.filter(|&lines| lines <= records.len() + MAX_DROPPED && path.exists());
         if lines.is_some() {
+            // After an error, the file may end with any part of these records.
+            self.lines = None;
             append(&path, new)?;
         } else {
             fs::create_dir_all(folder)?;

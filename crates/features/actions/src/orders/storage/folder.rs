@@ -115,6 +115,10 @@ impl StorageState {
         let mut result = Ok(());
         // Finished orders must reach `RULE.later.json` before they leave `RULE.json`.
         for (name, orders) in changed.into_iter().rev() {
+            if self.changed().contains_key(&*format!("{name}.later")) && result.is_err() {
+                self.changed().entry(name).or_insert(orders);
+                continue;
+            }
             let file = file(folder, &name);
             let written = match &*orders {
                 [] => remove(&file),
@@ -152,4 +156,20 @@ impl StorageState {
             }
         }
     }
+}
+
+#[test]
+fn finished_orders_stay_in_the_main_file_until_the_second_one_has_them() {
+    let (storage, state) = (tempfile::tempdir().unwrap(), StorageState::default());
+    let folder = storage.path();
+    let [main, later] = ["page", "page.later"].map(|name| file(folder, name));
+    fs::write(&main, "finished").unwrap();
+    fs::create_dir(&later).unwrap();
+    let moved = [("page", Vec::new()), ("page.later", b"finished".to_vec())];
+    (state.changed()).extend(moved.map(|(name, content)| (name.into(), content)));
+    state.write_changed(folder).unwrap_err();
+    assert!(main.exists());
+    fs::remove_dir(&later).unwrap();
+    state.write_changed(folder).unwrap();
+    assert!(!main.exists() && later.is_file());
 }
