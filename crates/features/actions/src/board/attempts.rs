@@ -152,6 +152,7 @@ impl<'a> Attempts<'a> {
             HostCount::Omitted => String::new(),
             HostCount::Exact => hosts(count as u32),
             HostCount::AtLeast => format!("at least {}", hosts(count as u32)),
+            HostCount::UpTo(1) => hosts(1),
             HostCount::UpTo(peak) => format!("up to {}", hosts(count.min(peak) as u32)),
         };
         let on_hosts = |count| match host_count {

@@ -134,8 +134,8 @@ pub(super) fn peak(records: &[Arc<ActionRecord>]) -> usize {
 /// Says that no host is drained any more.
 pub(super) const fn ended_text(has_several_hosts: bool) -> &'static str {
     if has_several_hosts {
-        "all drains ended"
+        "all drains were lifted"
     } else {
-        "the drain ended"
+        "the drain was lifted"
     }
 }

@@ -218,7 +218,7 @@ fn old_drain_counts_only_if_it_lasted_into_the_outage() {
     assert_eq!(tried(&board, &outage), "drained at 03:26:40");
     drains(&board, &[]);
     board.log.add(record("a", 60, Drain, Ended));
-    assert_eq!(tried(&board, &outage), "the drain ended at 04:27:40");
+    assert_eq!(tried(&board, &outage), "the drain was lifted at 04:27:40");
     assert_eq!(tried(&board, &closed(outage, 60)), "drained at 03:26:40");
 }
 

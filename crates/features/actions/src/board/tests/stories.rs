@@ -32,14 +32,14 @@ fn open_incident_counts_the_hosts_that_are_drained_now() {
     drain_all(&ALL[..1], 2, Ended);
     assert_eq!(tried(&board, &incident), "2 hosts drained at 04:26:41");
     drain_all(&ALL[1..3], 3, Ended);
-    assert_eq!(tried(&board, &incident), "all drains ended at 04:26:43");
+    assert_eq!(tried(&board, &incident), "all drains were lifted at 04:26:43");
 
     let held_back = ALL.map(|name| (Subject::Target(host(name)), Some(RuleLimit::NoneUp)));
     let rule = RuleEffects::new("drain".into(), Drain, held_back.into());
     board.effects.store(vec![rule.into()].into());
     assert_eq!(
         tried(&board, &incident),
-        "rule drain held back, because no host of the group is up; all drains ended at 04:26:43"
+        "rule drain held back, because no host of the group is up; all drains were lifted at 04:26:43"
     );
 
     drain_all(&ALL[3..], 100, Started);
@@ -60,12 +60,12 @@ fn end_of_a_drain_hides_no_failure() {
         (&[Started, Failed, Ended, Failed], failed),
         (
             &[Started, Failed, Started, Ended],
-            "the drain ended at 04:26:44",
+            "the drain was lifted at 04:26:44",
         ),
         (&[Started, Ended, Failed], stuck),
         (
             &[Started, Ended, Failed, Ended],
-            "the drain ended at 04:26:44",
+            "the drain was lifted at 04:26:44",
         ),
         (&[Started, Ended, Failed, Started], "drained at 04:26:44"),
     ];
@@ -96,7 +96,7 @@ fn present_limit_is_not_the_cause_of_an_earlier_end() {
     board.effects.store(vec![rule.into()].into());
     assert_eq!(
         tried(&board, &outage_of(&["a"])),
-        "rule drain held back by at_most; the drain ended at 04:26:42"
+        "rule drain held back by at_most; the drain was lifted at 04:26:42"
     );
 }
 
