@@ -48,7 +48,7 @@ impl<'a> Drains<'a> {
                 (Some((start, Drained | Failing)), ActionStep::Started) => (start, Drained),
                 (_, ActionStep::Started) => (position, Drained),
                 (Some((start, Drained)), ActionStep::Failed) => (start, Failing),
-                (Some((start, Ended(_))), ActionStep::Failed) => (start, Stuck(record)),
+                (Some((start, Ended(_) | Abandoned)), ActionStep::Failed) => (start, Stuck(record)),
                 (Some((start, Failing)), ActionStep::Ended) => (start, Abandoned),
                 (Some((start, Drained | Stuck(_))), ActionStep::Ended) => (start, Ended(record)),
                 _ => continue,

@@ -32,7 +32,10 @@ fn open_incident_counts_the_hosts_that_are_drained_now() {
     drain_all(&ALL[..1], 2, Ended);
     assert_eq!(tried(&board, &incident), "2 hosts drained at 04:26:41");
     drain_all(&ALL[1..3], 3, Ended);
-    assert_eq!(tried(&board, &incident), "all drains were lifted at 04:26:43");
+    assert_eq!(
+        tried(&board, &incident),
+        "all drains were lifted at 04:26:43"
+    );
 
     let held_back = ALL.map(|name| (Subject::Target(host(name)), Some(RuleLimit::NoneUp)));
     let rule = RuleEffects::new("drain".into(), Drain, held_back.into());
@@ -57,7 +60,10 @@ fn end_of_a_drain_hides_no_failure() {
     let stuck = "rule drain failed to return the host to service (exit 255) at 04:26:43";
     let cases: [(&[_], _); 6] = [
         (&[Started, Failed, Ended], failed),
-        (&[Started, Failed, Ended, Failed], failed),
+        (
+            &[Started, Failed, Ended, Failed],
+            "rule drain failed to return the host to service (exit 255) at 04:26:44",
+        ),
         (
             &[Started, Failed, Started, Ended],
             "the drain was lifted at 04:26:44",
