@@ -189,6 +189,17 @@ fn group_does_not_page_if_the_service_returns_on_another_host() {
 }
 
 #[test]
+fn group_loses_no_service_with_a_host_on_which_it_was_known_dead() {
+    let mut hosts = Hosts::new(3, WEB);
+    hosts.fail(0..2, "logship");
+    hosts.set([2], "logship", Some(ServiceState::KnownDead));
+    hosts.run(200);
+    hosts.remove(&[2]);
+    hosts.run(400);
+    assert_eq!(rules(&hosts.pages), [Rule::Half]);
+}
+
+#[test]
 fn scaling_in_makes_no_last_host() {
     let pages = play(2, WEB, |hosts| {
         hosts.remove(&[1]);

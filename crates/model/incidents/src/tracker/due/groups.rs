@@ -387,11 +387,16 @@ impl Groups {
             } = census.entry(host);
             let is_lost = !matches!(standing, Standing::Maintenance | Standing::Stale);
             memory.has_lost_hosts |= is_lost;
-            if is_lost && (is_by_service || standing != Standing::Announced) {
+            // A host that has yet to boot, or that has paged as a whole, has provided nothing.
+            if is_lost
+                && known.history(host).boot <= clock
+                && (is_by_service || standing != Standing::Announced)
+            {
                 let services = known.clocks.get(host).map(|state| &state.services);
                 for (_, service) in known.fleet.services_of(host) {
                     if !memory.lost_services.contains(&*service.name)
-                        && services.is_none_or(|services| !services.is_dead(&service.name))
+                        && (services.and_then(|services| services.get(&service.name)))
+                            .is_none_or(|clock| !clock.is_dead() && !clock.is_known_dead())
                     {
                         memory.lost_services.insert(service.name.to_string());
                     }
