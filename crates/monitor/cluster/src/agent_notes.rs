@@ -3,7 +3,7 @@
 //!
 //! Topics precede each ballot, so a reason arrives before the vote that it explains.
 
-use std::{future::pending, sync::Arc};
+use std::{future::pending, sync::Arc, time::Duration};
 
 use futures_util::future::BoxFuture;
 use heartprobe_fleet::ServiceId;
@@ -34,9 +34,9 @@ pub struct AgentNoteTopic(pub Arc<Live>);
 struct Carried {
     /// By the key of the service. `None` withdraws a failure.
     check_failures: Vec<(u64, Option<CheckFailure>)>,
-    /// Those of these keys whose failure [`KnownFailure::is_restarting`].
+    /// Those of these keys that have a [`KnownFailure::restart_timeout`], with it in ms.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    restarting: Vec<u64>,
+    restarting: Vec<(u64, u64)>,
     agent_restarts: Vec<CarriedRestart>,
 }
 
@@ -84,12 +84,8 @@ impl Announcer for NoteFeed<'_> {
             let restarts = self.take_restarts(RESTARTS_PER_MESSAGE).into_iter();
             let (mut check_failures, mut restarting) = (Vec::new(), Vec::new());
             for (key, failure) in self.take_failures(FAILURES_PER_MESSAGE) {
-                restarting.extend(
-                    failure
-                        .iter()
-                        .filter(|known| known.is_restarting)
-                        .map(|_| key),
-                );
+                let timeout = failure.as_ref().and_then(|known| known.restart_timeout);
+                restarting.extend(timeout.map(|timeout| (key, timeout.as_millis() as u64)));
                 check_failures.push((key, failure.map(|known| (*known.reason).clone())));
             }
             let carried = Carried {
@@ -129,7 +125,9 @@ impl Topic for AgentNoteTopic {
         for (key, failure) in carried.check_failures {
             let failure = failure.map(|reason| KnownFailure {
                 reason: reason.into(),
-                is_restarting: carried.restarting.contains(&key),
+                restart_timeout: (carried.restarting.iter()).find_map(|&(found, millis)| {
+                    (found == key).then(|| Duration::from_millis(millis))
+                }),
             });
             (self.0.check_failures).set_of_peer(message.from, key, failure);
         }
@@ -188,15 +186,18 @@ mod tests {
         set(key, Some(&failure));
         pass(stream, &peer);
         assert!(known().is_some());
-        let in_restart = || peer.0.check_failures.of_restart(&fleet, service);
-        assert_eq!(in_restart(), None);
+        let in_restart = |minutes| {
+            (peer.0.check_failures).of_restart(&fleet, service, Duration::from_mins(minutes))
+        };
+        assert_eq!(in_restart(2), None);
         let restarting = KnownFailure {
-            is_restarting: true,
+            restart_timeout: Some(Duration::from_mins(2)),
             ..failure.clone().into()
         };
         observer.0.check_failures.set(key, Some(restarting));
         pass(stream, &peer);
-        assert_eq!(in_restart().unwrap().failure, failure);
+        assert_eq!(in_restart(1), None);
+        assert_eq!(in_restart(2).unwrap().failure, failure);
         peer.set_heard(1, Moment(0));
         assert_eq!(known(), None);
     }

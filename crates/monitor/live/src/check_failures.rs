@@ -6,6 +6,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
 };
 
 use heartprobe_fleet::{Fleet, Service};
@@ -28,15 +29,16 @@ type FailuresByKey = HashMap<u64, KnownFailure>;
 pub struct KnownFailure {
     /// Why it fails.
     pub reason: Arc<CheckFailure>,
-    /// Whether the agent has announced a restart because of it.
-    pub is_restarting: bool,
+    /// If the agent has announced a restart because of it: the session timeout, after which the
+    /// service counts as failed. Only its observers know a timeout that the agent has chosen.
+    pub restart_timeout: Option<Duration>,
 }
 
 impl From<CheckFailure> for KnownFailure {
     fn from(reason: CheckFailure) -> Self {
         Self {
             reason: reason.into(),
-            is_restarting: false,
+            restart_timeout: None,
         }
     }
 }
@@ -170,13 +172,23 @@ impl CheckFailures {
         all.find_map(|failures| Some(failures.get(&key)?.reason.clone()))
     }
 
-    /// Returns the failed check of a service if it [`KnownFailure::is_restarting`].
-    pub fn of_restart(&self, fleet: &Fleet, service: &Service) -> Option<FailedCheck> {
+    /// Returns the failed check of a service if a restart of this `age` has outlasted its
+    /// [`KnownFailure::restart_timeout`].
+    pub fn of_restart(
+        &self,
+        fleet: &Fleet,
+        service: &Service,
+        age: Duration,
+    ) -> Option<FailedCheck> {
         let key = fleet.service_key(service)?;
         let known = self.lock();
         let all = [&known.observed].into_iter().chain(known.of_peers.values());
         let mut failures = all.filter_map(|failures| failures.get(&key));
-        let failure = failures.find(|failure| failure.is_restarting)?;
+        let failure = failures.find(|failure| {
+            failure
+                .restart_timeout
+                .is_some_and(|timeout| timeout <= age)
+        })?;
         Some(named(service, &failure.reason))
     }
 

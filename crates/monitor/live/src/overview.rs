@@ -3,7 +3,7 @@
 use std::{
     collections::{BTreeMap, HashSet},
     sync::Arc,
-    time::{Duration, SystemTime},
+    time::SystemTime,
 };
 
 use heartprobe_fleet::{Fleet, ParentState, Service, Target};
@@ -129,13 +129,8 @@ impl Overview<'_> {
         let verdict = self.service_verdict(service);
         let service =
             (self.fleet.service(service)).filter(|_| verdict.state() == State::Critical)?;
-        let check = (self.own.live.check_failures).of_restart(&self.fleet, service)?;
-        // Only its observers know a timeout that the agent has chosen.
-        let timeout = self.service_reading(service).map_or_else(
-            || Duration::from_nanos(service.policy.limits(0).timeout),
-            |reading| reading.session_timeout(),
-        );
-        (self.own.age(verdict.since()) >= timeout).then_some(check)
+        let age = self.own.age(verdict.since());
+        (self.own.live.check_failures).of_restart(&self.fleet, service, age)
     }
 
     /// Returns the services that are not up, in ascending order, without reading the others.

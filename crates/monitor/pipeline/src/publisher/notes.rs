@@ -2,7 +2,7 @@
 //!
 //! A changed reason does not create an event. The history stores it with the next verdict.
 
-use std::collections::HashMap;
+use std::{collections::HashMap, time::Duration};
 
 use heartprobe_fleet::Fleet;
 use heartprobe_live::{
@@ -16,6 +16,7 @@ use heartprobe_time::Moment;
 use heartprobe_verdicts::{
     agent_note::{HeardNotes, LastHeartbeat, RestartNote},
     cause::Cause,
+    session::SessionPolicy,
     verdict::State,
 };
 use probe_common::{index::ServiceIndex, wire::Message};
@@ -33,6 +34,7 @@ struct NotedService {
     /// Its cluster-wide key.
     key: u64,
     heard: HeardNotes,
+    policy: SessionPolicy,
     published: Option<KnownFailure>,
 }
 
@@ -43,7 +45,7 @@ impl NotedService {
         let failure = self.heard.failure(beat, now);
         let failure = failure.map(|reason| KnownFailure {
             reason: reason.clone(),
-            is_restarting: self.is_restarting(live, service, now),
+            restart_timeout: self.restart_timeout(live, service, now),
         });
         if failure != self.published {
             self.published.clone_from(&failure);
@@ -52,20 +54,21 @@ impl NotedService {
         !self.heard.are_outdated(beat)
     }
 
-    /// See [`KnownFailure::is_restarting`]. A check also fails during a planned restart, but that
+    /// See [`KnownFailure::restart_timeout`]. A check also fails during a planned restart, but that
     /// was announced by an earlier agent or by another process.
-    fn is_restarting(&self, live: &Live, service: ServiceIndex, now: Moment) -> bool {
+    fn restart_timeout(&self, live: &Live, service: ServiceIndex, now: Moment) -> Option<Duration> {
         let sessions = &live.observed.sessions;
         if sessions.state(service) != State::Critical
             || sessions.epoch(service) != self.heard.epoch()
         {
-            return false;
+            return None;
         }
         let beat = sessions
             .row(live.observed.table.rows(), service)
             .newest_beat();
         let restart = sessions.details(service).restart;
-        restart.is_announced_by(beat.seq) && !restart.is_announced_by_other(now)
+        (restart.is_announced_by(beat.seq) && !restart.is_announced_by_other(now))
+            .then(|| Duration::from_nanos(self.policy.limits(beat.session).timeout))
     }
 }
 
@@ -105,12 +108,13 @@ impl Publisher {
         let known = self.fleet.service(service);
         let has_room = self.notes.0.len() < MAX_SERVICES || self.notes.0.contains_key(&service);
         let key = known.and_then(|known| self.fleet.service_key(known));
-        let Some(key) = key.filter(|_| has_room) else {
+        let Some((key, known)) = key.zip(known).filter(|_| has_room) else {
             return;
         };
         let noted = self.notes.0.entry(service).or_insert_with(|| NotedService {
             key,
             heard: HeardNotes::default(),
+            policy: known.policy,
             published: None,
         });
         let beat = last_heartbeat(&self.live, service);

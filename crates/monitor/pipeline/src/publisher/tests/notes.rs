@@ -179,7 +179,7 @@ fn only_a_restart_that_the_failing_agent_announced_is_a_failure() {
         live.overview().failed_restart(APP).is_some()
     };
     assert!(is_failure(true, false, 15));
-    assert!(!is_failure(true, false, 0), "its session has not timed out");
+    assert!(!is_failure(true, false, 7), "its session has not timed out");
     assert!(!is_failure(false, false, 15), "it starts after a reboot");
     assert!(!is_failure(true, true, 15), "an operator has stopped it");
 }
