@@ -156,7 +156,7 @@ fn every_monitor_says_why_a_check_fails() {
     for (command, line) in [
         ("status", "app on web-3: timed out after 1 s"),
         ("targets", "app: connection refused"),
-        ("services", "1 dead: app: cannot check: permission denied"),
+        ("services", "1 dead: cannot check: permission denied"),
         ("events --csv", ",app: sh exited with 2"),
         ("report", "app: sh exited with 2"),
         ("report --csv", ",app: sh exited with 2"),
