@@ -152,9 +152,7 @@ fn no_switch_sidecar_or_known_dead_service_hides_a_later_failure() {
         "{target}: not serving; the services exporter and shipper are down"
     ));
     drop(postgres);
-    receivers.expect_page(&format!(
-        "{target}: not serving; the service postgres is down"
-    ));
+    receivers.expect_page(&format!("postgres on {target}: down"));
     let postgres = beat("postgres");
     receivers.expect_resolved(&[target]);
     fleet.revive(&host(0, 250));
