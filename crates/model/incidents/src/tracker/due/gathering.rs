@@ -10,7 +10,7 @@ use crate::{
     IncidentKind,
     tracker::{
         clocks::known::KnownHosts,
-        thresholds::MAX_REJOIN_WAIT,
+        thresholds::{GROUP_GATHER, MAX_REJOIN_WAIT},
         values::{Clock, Past, Role, Times, Topic, class_of},
     },
 };
@@ -25,7 +25,11 @@ pub fn end_of(
 ) -> Option<Clock> {
     let candidate = waiting.get(host)?;
     let (class, state) = (class_of(known.fleet, host)?, known.clocks.get(host)?);
-    let gathered = waiting.gathered(candidate, class, state.overdue(class))?;
+    let mut gathered = waiting.gathered(candidate, class, state.overdue(class))?;
+    // Agents check at different moments, by default up to five seconds apart.
+    if state.restart_end().is_some() {
+        gathered = gathered.max(candidate.since? + GROUP_GATHER);
+    }
     // In a cluster, a monitor can have verdicts before it has pinged all hosts.
     let pings = match (role, candidate.topic.kind, state.history.past) {
         (Role::Alone, ..) => return Some(gathered),
