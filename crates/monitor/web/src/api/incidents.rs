@@ -9,7 +9,7 @@ mod first_step;
 #[cfg(test)]
 mod sentences;
 
-use std::{cmp::Reverse, sync::Arc, time::Duration};
+use std::{cmp::Reverse, sync::Arc};
 
 use axum::{
     Router,
@@ -36,13 +36,11 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     answer,
+    paging::NEW_FOR,
     parameters::{PageSize, Position, TimeParameter},
     read_history,
 };
 use crate::WebState;
-
-/// For how long an incident or a death is new.
-pub(super) const NEW_FOR: Duration = Duration::from_hours(1);
 
 /// Some incidents: the new ones, the other open ones, then the ended ones, the last to end first.
 #[derive(Debug, Serialize, Deserialize)]

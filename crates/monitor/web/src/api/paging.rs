@@ -1,6 +1,6 @@
 //! Whether a host that is down has paged.
 
-use std::fmt::Write as _;
+use std::{fmt::Write as _, time::Duration};
 
 use heartprobe_incident_types::{Paging, PagingState, Severity};
 use heartprobe_live::{delivery::Delivery, incidents::report::rfc3339, overview::Overview};
@@ -8,7 +8,8 @@ use heartprobe_verdicts::verdict::State;
 use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
 
-use super::incidents::NEW_FOR;
+/// For how long an incident or a death is new.
+pub(super) const NEW_FOR: Duration = Duration::from_hours(1);
 
 /// Whether a host has paged, or when it will.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -4,7 +4,6 @@ use super::{
     DELIVERY, DETECTION, MINUTE, Promise, Violation,
     alerts::Alert,
     claims::{ALL_SERVICES, Reason, Restarter},
-    service_rules::MAX_DRAINED,
     truth::{Facts, Truth, before},
 };
 use crate::{
@@ -13,6 +12,9 @@ use crate::{
     play::Record,
     scenario::Seconds,
 };
+
+/// 34 % of the databases.
+pub const MAX_DRAINED: u32 = 4;
 
 /// The load balancer's file, and the monitor's record of a restart, follow within this time.
 const LAG: Seconds = 5;

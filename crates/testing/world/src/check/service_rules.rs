@@ -3,7 +3,7 @@
 use super::{
     DETECTION, MINUTE, Promise, Violation,
     claims::Restarter,
-    details::restarts,
+    details::{MAX_DRAINED, restarts},
     truth::{Facts, Truth, before},
 };
 use crate::{
@@ -12,8 +12,6 @@ use crate::{
     scenario::Seconds,
 };
 
-/// 34 % of the databases.
-pub const MAX_DRAINED: u32 = 4;
 /// A file is written at most every two seconds, and an announced restart begins with three beats.
 const DEADLINE: Seconds = DETECTION + 15;
 /// The `for` of the rule `revive`.

@@ -16,9 +16,9 @@ use probe_common::index::TargetIndex;
 
 use self::{
     services::{ServiceCensus, ServiceDomain},
-    tally::{Entry, Tally, is_emergency},
+    tally::{Tally, is_emergency},
 };
-use super::standing::{self, Standing};
+use super::standing::{self, Entry, Standing};
 use crate::{
     IncidentScope,
     tracker::{

@@ -15,10 +15,10 @@ use probe_common::index::TargetIndex;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    census::{Census, DomainIndex, tally::Entry},
+    census::{Census, DomainIndex},
     elastic::ElasticGroups,
     headcount::{self, Headcount},
-    standing::Standing,
+    standing::{Entry, Standing},
 };
 use crate::{
     IncidentKind, Severity,

@@ -2,10 +2,7 @@
 
 use probe_common::index::TargetIndex;
 
-use super::{
-    census::tally::Entry,
-    waiting::{Need, Phase, Waiting},
-};
+use super::waiting::{Need, Phase, Waiting};
 use crate::{
     Headline, HostCondition, IncidentKind, Pattern,
     tracker::{
@@ -32,6 +29,25 @@ pub enum Standing {
     /// It has an allowance, or has had no verdict since it was down.
     Pending,
     Maintenance,
+}
+
+/// How a host counts, as a whole or for one of its services.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Entry {
+    pub standing: Standing,
+    /// Whether the host answers, and owes its standing to dead services.
+    pub is_by_service: bool,
+}
+
+impl Entry {
+    pub const UP: Self = Self::of_host(Standing::Up);
+
+    pub const fn of_host(standing: Standing) -> Self {
+        Self {
+            standing,
+            is_by_service: false,
+        }
+    }
 }
 
 /// Why a host's standing is derived again.

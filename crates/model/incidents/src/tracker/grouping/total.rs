@@ -6,7 +6,10 @@
 use crate::{
     Headline, IncidentScope, Owner,
     tracker::{
-        due::{census::tally::Entry, facts::Facts, standing::Standing},
+        due::{
+            facts::Facts,
+            standing::{Entry, Standing},
+        },
         values::{Decision, group_of, has},
     },
 };

@@ -6,10 +6,8 @@ use foldhash::HashMap;
 use heartprobe_fleet::Fleet;
 use probe_common::index::{ServiceIndex, TargetIndex};
 
-use super::{
-    Census, DomainIndex,
-    tally::{Entry, Tally},
-};
+use super::{Census, DomainIndex, tally::Tally};
+use crate::tracker::due::standing::Entry;
 
 /// The hosts of one failure domain that have one service.
 #[derive(Debug)]

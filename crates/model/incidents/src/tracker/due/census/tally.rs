@@ -1,29 +1,13 @@
 //! The hosts of one failure domain, counted by their standing.
 
-use crate::tracker::{due::standing::Standing, thresholds::MANY_HOSTS};
+use crate::tracker::{
+    due::standing::{Entry, Standing},
+    thresholds::MANY_HOSTS,
+};
 
 /// Rule 3, without the minimum of hosts. `size` leaves out announced and excused hosts.
 pub const fn is_emergency(unannounced: u32, size: u32) -> bool {
     2 * unannounced >= size || unannounced >= MANY_HOSTS && 10 * unannounced >= size
-}
-
-/// How a host counts, as a whole or for one of its services.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Entry {
-    pub standing: Standing,
-    /// Whether the host answers, and owes its standing to dead services.
-    pub is_by_service: bool,
-}
-
-impl Entry {
-    pub const UP: Self = Self::of_host(Standing::Up);
-
-    pub const fn of_host(standing: Standing) -> Self {
-        Self {
-            standing,
-            is_by_service: false,
-        }
-    }
 }
 
 type ByStanding = [u32; Standing::Maintenance as usize + 1];
