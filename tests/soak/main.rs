@@ -1,5 +1,6 @@
 //! `cargo xtask soak`: the real monitor with thousands of hosts that live and die, while all that can go wrong around it does. In
-//! the end each of its verdicts is compared with what was done. Then another monitor goes through the [`churn`] of years.
+//! the end each of its verdicts is compared with what was done. Then another monitor goes through
+//! the [`churn`] of years.
 //!
 //! It runs as the first process of a pid namespace, with mounts of its own: however it ends, the kernel ends and removes all that
 //! it has started.

@@ -24,7 +24,8 @@ pub struct SoakOptions {
     /// Number of hosts, up to 65,000
     #[arg(long, value_name = "N", default_value_t = 20_000)]
     hosts: u32,
-    /// How many reloads then replace hosts, groups, services, jobs, rules and sources: 0, or at least 60
+    /// How many reloads then replace hosts, groups, services, jobs, rules and sources: 0, or at
+    /// least 60
     #[arg(long, value_name = "N", default_value_t = 300)]
     reloads: u32,
 }

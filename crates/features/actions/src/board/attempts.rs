@@ -145,8 +145,8 @@ impl<'a> Attempts<'a> {
         }
     }
 
-    /// Says what was done. Counts above `max_exact` are given as "more than" that, and the text then
-    /// stops changing.
+    /// Says what was done. Counts above `max_exact` are given as "more than" that, and the text
+    /// then stops changing.
     pub fn text(&self, host_count: HostCount, max_exact: u32) -> String {
         let count_hosts = |count: usize| match host_count {
             HostCount::Omitted => String::new(),

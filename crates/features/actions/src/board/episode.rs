@@ -92,8 +92,8 @@ fn is_related(run: &[Arc<ActionRecord>], incident: &Incident) -> bool {
 }
 
 impl ActionBoard {
-    /// Returns the runs of a host's actions that belong to an outage. `since` gives the beginning of
-    /// the outage, or `None` for a run that has nothing to do with it. A run that `is_claimed`
+    /// Returns the runs of a host's actions that belong to an outage. `since` gives the beginning
+    /// of the outage, or `None` for a run that has nothing to do with it. A run that `is_claimed`
     /// belongs to an earlier incident.
     pub(super) fn of_outage(
         &self,
@@ -123,8 +123,8 @@ impl ActionBoard {
         found
     }
 
-    /// Returns the records of the actions on an incident's hosts, oldest first. An action that began
-    /// before the recovery keeps its later steps, until the incident closes.
+    /// Returns the records of the actions on an incident's hosts, oldest first. An action that
+    /// began before the recovery keeps its later steps, until the incident closes.
     pub(super) fn of_members(&self, incident: &Incident, others: &Incidents) -> Records {
         let headline = &incident.headline;
         let end = (headline.ended).map_or(u64::MAX, |end| end.saturating_add(CLOCK_ERROR));

@@ -6,7 +6,8 @@ use super::Director;
 use crate::{Action, ActionRule};
 
 impl Director {
-    /// Forgets rules whose runners were dropped, unless a runner with their name or HAProxy is left.
+    /// Forgets rules whose runners were dropped, unless a runner with their name or HAProxy is
+    /// left.
     pub(super) fn forget(&mut self, dropped: &[Arc<ActionRule>]) {
         let rules = || self.runners.iter().map(|runner| &runner.rule);
         for gone in dropped {

@@ -69,7 +69,8 @@ impl SharedOrders {
     }
 }
 
-/// Returns the name of the file for orders that an older release could not parse, or can do without.
+/// Returns the name of the file for orders that an older release could not parse, or can do
+/// without.
 pub(super) fn later(name: &str) -> Arc<str> {
     format!("{name}.later").into()
 }

@@ -144,7 +144,8 @@ impl<'a> Details<'a> {
         (failed & alert.hosts == 0).then(|| format!("gives a reason that {service} does not have"))
     }
 
-    /// A page for services counts the hosts that lack them. A page for dead hosts counts only those.
+    /// A page for services counts the hosts that lack them. A page for dead hosts counts only
+    /// those.
     fn wrong_count(&self) -> Option<String> {
         let (notice, alert) = (self.notice, self.alert);
         // A host that has returned without its service stays in the incident of its death.

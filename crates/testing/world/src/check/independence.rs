@@ -13,7 +13,8 @@ use crate::{
     scenario::{Event, Fault, Scenario, Seconds, clock_time},
 };
 
-/// The two plays draw other random numbers, and a dead service waits for its siblings for up to 5 s.
+/// The two plays draw other random numbers, and a dead service waits for its siblings for up to 5
+/// s.
 const JITTER: Seconds = 6;
 /// After this many pages for a group, rule 2 may delay the next one.
 const PAGES_BEFORE_BACKOFF: usize = 3;

@@ -1,4 +1,5 @@
-//! The two rules of `docs/guides/services.md` act on the hosts that lack postgres, and on no others.
+//! The two rules of `docs/guides/services.md` act on the hosts that lack postgres, and on no
+//! others.
 
 use super::{
     DETECTION, MINUTE, Promise, Violation,

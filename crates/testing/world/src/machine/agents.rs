@@ -1,5 +1,6 @@
-//! The agents on the hosts. Without the setting `report`, they send a beat for each running service.
-//! With it, the product's own logic turns the results of checks into beats, notes and restarts.
+//! The agents on the hosts. Without the setting `report`, they send a beat for each running
+//! service. With it, the product's own logic turns the results of checks into beats, notes and
+//! restarts.
 
 use std::{collections::BTreeMap, rc::Rc, time::Duration};
 

@@ -152,8 +152,9 @@ impl LiveView<'_> {
                     && is_refused())
     }
 
-    /// Returns whether a host is a zombie only by the verdict of the last run, although the services
-    /// that caused it have recovered since. Its first ping will tell whether anything else fails.
+    /// Returns whether a host is a zombie only by the verdict of the last run, although the
+    /// services that caused it have recovered since. Its first ping will tell whether anything else
+    /// fails.
     pub(super) fn has_outdated_verdict(&self, host: TargetIndex) -> bool {
         let verdict = self.overview.verdict(host);
         verdict.state() == State::Zombie
