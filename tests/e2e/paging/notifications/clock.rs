@@ -154,7 +154,7 @@ fn no_switch_sidecar_or_known_dead_service_hides_a_later_failure() {
     drop(postgres);
     receivers.expect_page(&format!("postgres on {target}: down"));
     let postgres = beat("postgres");
-    receivers.expect_resolved(&[target]);
+    receivers.expect_resolved(&[&format!("postgres on {target}")]);
     fleet.revive(&host(0, 250));
     receivers.expect_resolved(&["tor-r00"]);
 
