@@ -14,7 +14,11 @@ use self::{
     fleet::RandomFleet,
 };
 use super::world::tracker;
-use crate::{Headline, Incident, IncidentSettings, Role, Severity, SeverityRule, Step, Tracker};
+use crate::{
+    Headline, Incident, IncidentSettings, Role, SavedIncidents, Severity, SeverityRule, Step,
+    Tracker,
+    register::{Journal, Register},
+};
 
 /// The length of a history, in seconds.
 const LENGTH: u64 = 3_000;
@@ -107,7 +111,11 @@ impl History {
             3 | 4 if count > 1 => (self.away, self.leader) = (None, number),
             _ => {
                 let saved = serde_json::to_string(&self.monitors[number].save()).unwrap();
-                self.monitors[number] = tracker(serde_json::from_str(&saved).unwrap(), &[]);
+                let mut saved: SavedIncidents = serde_json::from_str(&saved).unwrap();
+                let mut register = Vec::new();
+                Journal::snapshot(&self.monitors[number].register(), &mut register).unwrap();
+                saved.set_register(Register::parse(&register).unwrap());
+                self.monitors[number] = tracker(Some(saved), &[]);
             }
         }
     }
