@@ -117,7 +117,7 @@ fn host_that_flaps_by_several_services_names_them() {
         daemon.until_state(HOSTS[0], State::Zombie);
         service.beat();
         daemon.until_state(HOSTS[0], State::Up);
-        // An announced restart is no outage.
+        // An announced restart does not count as an outage.
         let web = &services[2];
         web.send(&web.withhold().with_restart(60_000));
         daemon.until_service(HOSTS[0], "web", State::Critical, WITHIN);

@@ -332,7 +332,8 @@ pub struct Incident {
     /// When `repeats` last increased.
     #[serde(default)]
     pub repeated: u64,
-    /// Whether most members became unknown after their last recovery, which is no relapse.
+    /// Whether most members became unknown after their last recovery. That does not count as a
+    /// relapse.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub became_unknown: bool,
     /// When a member last recovered, once most of them have.

@@ -4,17 +4,17 @@ mod hosts;
 
 use std::time::Duration;
 
-use self::hosts::{Hosts, Layout, Page};
+use self::hosts::{Page, ServiceLayout, TrackedHosts};
 use super::fleet::rack;
 use crate::{Rule, ServiceState};
 
-const WEB: Layout = |_| ("web", &["app", "logship"]);
+const WEB: ServiceLayout = |_| ("web", &["app", "logship"]);
 
 /// Plays a fault alone, and after `logship` has died everywhere. Returns the pages of both.
 #[track_caller]
-fn play(count: u32, layout: Layout, fault: impl Fn(&mut Hosts)) -> Vec<Page> {
+fn play(count: u32, layout: ServiceLayout, fault: impl Fn(&mut TrackedHosts)) -> Vec<Page> {
     let [alone, later] = [0, count].map(|with_logship| {
-        let mut hosts = Hosts::new(count, layout);
+        let mut hosts = TrackedHosts::new(count, layout);
         let has_logship = |&host: &u32| layout(host).1.contains(&"logship");
         hosts.fail((0..with_logship).filter(has_logship), "logship");
         hosts.run(590);
@@ -78,7 +78,7 @@ fn half_of_a_service_and_the_death_of_its_last_host_page_at_once() {
 
 #[test]
 fn different_services_neither_share_a_clock_nor_make_an_emergency() {
-    let mut hosts = Hosts::new(4, WEB);
+    let mut hosts = TrackedHosts::new(4, WEB);
     hosts.fail([0], "logship");
     hosts.fail([1], "app");
     hosts.run(100);
@@ -119,7 +119,7 @@ fn service_that_keeps_failing_after_a_reboot_also_counts_the_reboot() {
 
 #[test]
 fn pages_of_one_service_start_no_backoff_for_another() {
-    let mut hosts = Hosts::new(20, WEB);
+    let mut hosts = TrackedHosts::new(20, WEB);
     for host in 0..3 {
         hosts.fail([host], "logship");
         hosts.run(130);
@@ -190,7 +190,7 @@ fn group_does_not_page_if_the_service_returns_on_another_host() {
 
 #[test]
 fn group_loses_no_service_with_a_host_on_which_it_was_known_dead() {
-    let mut hosts = Hosts::new(3, WEB);
+    let mut hosts = TrackedHosts::new(3, WEB);
     hosts.fail(0..2, "logship");
     hosts.set([2], "logship", Some(ServiceState::KnownDead));
     hosts.run(200);
@@ -212,7 +212,7 @@ fn scaling_in_makes_no_last_host() {
 
 #[test]
 fn removed_hosts_count_only_for_the_services_of_their_group() {
-    let layout: Layout = |host| match host {
+    let layout: ServiceLayout = |host| match host {
         ..3 => ("db", &["postgres"]),
         _ => ("web", &["app", "logship"]),
     };
@@ -228,7 +228,7 @@ fn removed_hosts_count_only_for_the_services_of_their_group() {
 }
 
 /// `app` runs on six of the twenty hosts of each rack.
-fn fail_by_rack(groups: Layout, recovers: bool) -> Vec<Rule> {
+fn fail_by_rack(groups: ServiceLayout, recovers: bool) -> Vec<Rule> {
     rules(&play(1_000, groups, |hosts| {
         for number in [0, 5, 10, 15, 20] {
             hosts.fail(rack(number).take(6), "app");
@@ -240,11 +240,11 @@ fn fail_by_rack(groups: Layout, recovers: bool) -> Vec<Rule> {
 
 #[test]
 fn racks_are_failure_domains_of_a_service_only_if_several_groups_have_it() {
-    let one: Layout = |host| match host % 20 {
+    let one: ServiceLayout = |host| match host % 20 {
         ..6 => ("web", &["app", "logship"]),
         _ => ("other", &["logship"]),
     };
-    let two: Layout = |host| match host % 20 {
+    let two: ServiceLayout = |host| match host % 20 {
         ..3 => ("web", &["app", "logship"]),
         3..6 => ("shop", &["app", "logship"]),
         _ => ("other", &["logship"]),

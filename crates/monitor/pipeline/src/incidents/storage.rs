@@ -22,7 +22,7 @@ use heartprobe_storage::{
 };
 use serde::{Deserialize, Serialize, de::IgnoredAny};
 
-use self::open_file::{OpenFile, Outline};
+use self::open_file::{IncidentOutline, OpenFile};
 use super::{register_file, saved_paths::SavedPaths};
 use crate::compat;
 
@@ -178,7 +178,7 @@ struct Batch {
     register: RegisterState,
     open: OpenIncidents,
     /// `None` in the last batch of a run.
-    outline: Option<Outline>,
+    outline: Option<IncidentOutline>,
     ended: Vec<Arc<Incident>>,
 }
 
@@ -300,7 +300,7 @@ impl IncidentStorage {
             return false;
         }
         let is_changing = !paths.is_empty() || tracker.is_counting();
-        let outline = (!is_last).then(|| Outline::of(self.revision, is_changing, &open));
+        let outline = (!is_last).then(|| IncidentOutline::of(self.revision, is_changing, &open));
         // Paths change with each ping, and the file must not keep the last of them.
         self.saved = paths.is_empty().then_some(open);
         self.is_writing = self.writer.send(Batch {

@@ -235,7 +235,7 @@ impl<'a> Truth<'a> {
     }
 
     /// Returns the hosts whose services the monitors may misjudge in a period, because of a recent
-    /// fault of routes, lists or monitors. The restart of a lone monitor is no excuse.
+    /// fault of routes, lists or monitors. A lone monitor's restart excuses nothing.
     pub fn blurred(&self, period: RangeInclusive<Seconds>) -> Set {
         let settings = self.scenario.settings;
         let recent = self.scenario.events.iter().filter(|event| {

@@ -89,7 +89,7 @@ fn read_lines(path: &Path, log: &ActionLog) -> io::Result<Option<usize>> {
     let mut file = BufReader::with_capacity(1 << 16, File::open(path)?.take(MAX_BYTES));
     let (mut line, mut lines, mut is_whole) = (Vec::new(), 0, true);
     while file.read_until(b'\n', &mut line)? > 0 {
-        // A kill or a power cut can cut off the last line. That is no damage.
+        // A kill or a power cut can truncate the last line, so no damage is reported.
         let is_complete = line.ends_with(b"\n");
         is_whole &= is_complete;
         match serde_json::from_slice(&line) {

@@ -14,14 +14,14 @@ use crate::{
 };
 
 /// Times are in ms.
-pub struct Verdicts {
+pub struct GivenVerdicts {
     domains: Arc<Domains>,
     down: BTreeMap<u32, u64>,
     faults: BTreeMap<(u32, &'static str), (ServiceState, u64)>,
     changed: Option<Vec<TargetIndex>>,
 }
 
-impl Verdicts {
+impl GivenVerdicts {
     fn name(&self, host: TargetIndex, name: &str) -> Arc<str> {
         let mut names = self
             .fleet()
@@ -31,7 +31,7 @@ impl Verdicts {
     }
 }
 
-impl FleetView for Verdicts {
+impl FleetView for GivenVerdicts {
     fn fleet(&self) -> &Arc<Fleet> {
         self.domains.fleet()
     }
@@ -89,11 +89,11 @@ impl FleetView for Verdicts {
     }
 }
 
-/// When a page was sent in seconds since [`Hosts::begin`], its rule, and its sentence.
+/// When a page was sent in seconds since [`TrackedHosts::begin`], its rule, and its sentence.
 pub type Page = (u64, Rule, String);
 
-pub struct Hosts {
-    verdicts: Verdicts,
+pub struct TrackedHosts {
+    verdicts: GivenVerdicts,
     tracker: Tracker,
     settings: IncidentSettings,
     time: u64,
@@ -102,11 +102,11 @@ pub struct Hosts {
 }
 
 /// Returns the name of a host's group, and its services.
-pub type Layout = fn(u32) -> (&'static str, &'static [&'static str]);
+pub type ServiceLayout = fn(u32) -> (&'static str, &'static [&'static str]);
 
-impl Hosts {
+impl TrackedHosts {
     /// Single hosts and shared causes wait for two minutes.
-    pub fn new(count: u32, layout: Layout) -> Self {
+    pub fn new(count: u32, layout: ServiceLayout) -> Self {
         let mut fleet = Arc::unwrap_or_clone(fleet(count, false));
         (fleet.groups, fleet.classes) = (Vec::new(), Vec::new());
         let mut targets: Vec<_> = fleet.targets.iter().cloned().collect();
@@ -140,7 +140,7 @@ impl Hosts {
         }
         fleet.targets = targets.into();
         let mut hosts = Self {
-            verdicts: Verdicts {
+            verdicts: GivenVerdicts {
                 domains: Arc::new(Domains::new(&fleet.into(), |_| None)),
                 down: BTreeMap::new(),
                 faults: BTreeMap::new(),

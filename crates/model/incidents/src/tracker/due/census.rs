@@ -16,9 +16,9 @@ use probe_common::index::TargetIndex;
 
 use self::{
     services::{ServiceCensus, ServiceDomain},
-    tally::{Tally, is_emergency},
+    tally::{HostTally, is_emergency},
 };
-use super::standing::{self, Entry, Standing};
+use super::standing::{self, CensusEntry, Standing};
 use crate::{
     IncidentScope,
     tracker::{
@@ -48,7 +48,7 @@ pub struct FailureDomain {
     pub wider: Option<DomainIndex>,
     /// The hosts that were removed while they were unannounced.
     pub removed: u32,
-    pub tally: Tally,
+    pub tally: HostTally,
     /// Whether it is a zone below the coarsest level, or the hosts of a parent.
     pub is_part: bool,
     /// Whether [`Census::changed`] has it.
@@ -98,7 +98,7 @@ pub struct Census {
     cohort_numbers: HashMap<Arc<[DomainIndex]>, usize>,
     /// By target.
     cohort_of: Vec<u32>,
-    entries: Vec<Entry>,
+    entries: Vec<CensusEntry>,
     changed: Vec<DomainIndex>,
     /// Counted at the first outage after a change of the fleet, and then kept up to date.
     services: Option<ServiceCensus>,
@@ -122,7 +122,7 @@ impl Census {
         let mut census = Self {
             cohorts: vec![Arc::default()],
             cohort_of: vec![0; fleet.targets.len()],
-            entries: vec![Entry::UP; fleet.targets.len()],
+            entries: vec![CensusEntry::UP; fleet.targets.len()],
             ..Self::default()
         };
         for group in fleet.groups.iter().filter(|group| !group.gone) {
@@ -146,12 +146,12 @@ impl Census {
         (0..self.domains.len()).for_each(|domain| self.note_change(domain));
         let len = self.cohort_of.len().max(fleet.targets.len());
         self.cohort_of.resize(len, 0);
-        self.entries.resize(len, Entry::UP);
+        self.entries.resize(len, CensusEntry::UP);
         for &host in changed {
-            self.set_entry(host, Entry::UP);
+            self.set_entry(host, CensusEntry::UP);
             let cohort = std::mem::take(&mut self.cohort_of[host.get()]);
             for &domain in &*self.cohorts[cohort as usize] {
-                *self.domains[domain].tally.of(Entry::UP) -= 1;
+                *self.domains[domain].tally.of(CensusEntry::UP) -= 1;
             }
         }
         self.add_hosts(fleet, topology, &mut changed.iter().copied());
@@ -177,7 +177,7 @@ impl Census {
             }
             self.cohort_of[host.get()] = cohort as u32;
             for &domain in &*self.cohorts[cohort] {
-                *self.domains[domain].tally.of(Entry::UP) += 1;
+                *self.domains[domain].tally.of(CensusEntry::UP) += 1;
             }
         }
     }
@@ -231,7 +231,7 @@ impl Census {
                 is_group,
                 wider: None,
                 removed: 0,
-                tally: Tally::default(),
+                tally: HostTally::default(),
                 is_part,
                 is_changed: true,
             });
@@ -271,8 +271,8 @@ impl Census {
         self.domains_of(host).first().copied()
     }
 
-    pub fn entry(&self, host: TargetIndex) -> Entry {
-        *self.entries.get(host.get()).unwrap_or(&Entry::UP)
+    pub fn entry(&self, host: TargetIndex) -> CensusEntry {
+        *self.entries.get(host.get()).unwrap_or(&CensusEntry::UP)
     }
 
     pub fn standing(&self, host: TargetIndex) -> Standing {
@@ -285,7 +285,7 @@ impl Census {
         self.set_services(known, host);
     }
 
-    fn set_entry(&mut self, host: TargetIndex, entry: Entry) {
+    fn set_entry(&mut self, host: TargetIndex, entry: CensusEntry) {
         let Some(current) = (self.entries.get_mut(host.get())).filter(|current| **current != entry)
         else {
             return;
@@ -327,7 +327,7 @@ impl Census {
     }
 
     /// Returns the tally of a domain for a service, or else for deaths.
-    pub fn tally(&self, domain: DomainIndex, service: Option<&str>) -> Tally {
+    pub fn tally(&self, domain: DomainIndex, service: Option<&str>) -> HostTally {
         let mut services = self.services.iter().flat_map(|all| all.in_domain(domain));
         let found = service.and_then(|name| services.find(|found| *found.service == *name));
         found.map_or_else(

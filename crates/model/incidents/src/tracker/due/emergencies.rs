@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use probe_common::index::TargetIndex;
 
 use super::{
-    census::{DomainIndex, tally::Tally},
+    census::{DomainIndex, tally::HostTally},
     facts::Facts,
     standing::Standing,
 };
@@ -27,7 +27,7 @@ pub fn largest(facts: &Facts<'_>) -> Option<DueDomain> {
     let mut emergencies = Vec::new();
     for number in census.changed() {
         let domain = &census[number];
-        let rank = |tally: &Tally| {
+        let rank = |tally: &HostTally| {
             let new = tally.count(&[Unannounced, Unanswered]) + domain.removed;
             let scope = domain.scope();
             let is_label = matches!(scope, IncidentScope::Labels(_));

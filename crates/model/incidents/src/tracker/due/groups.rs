@@ -18,7 +18,7 @@ use super::{
     census::{Census, DomainIndex},
     elastic::ElasticGroups,
     headcount::{self, Headcount},
-    standing::{Entry, Standing},
+    standing::{CensusEntry, Standing},
 };
 use crate::{
     IncidentKind, Severity,
@@ -381,7 +381,7 @@ impl Groups {
                 memory.recipients.clear();
             }
             add_recipient(known, &mut memory.recipients, host);
-            let Entry {
+            let CensusEntry {
                 standing,
                 is_by_service,
             } = census.entry(host);

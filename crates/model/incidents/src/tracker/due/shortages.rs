@@ -6,7 +6,7 @@ use foldhash::{HashMap, HashSet};
 use heartprobe_fleet::Group;
 
 use super::{
-    census::{Census, tally::Tally},
+    census::{Census, tally::HostTally},
     emergencies::{self, DueDomain},
     facts::Facts,
     groups::Shortage,
@@ -89,7 +89,7 @@ pub fn none_up(facts: &Facts<'_>) -> Vec<DueDomain> {
 /// The last living host of several pages at once, and so does the last one with a service.
 pub fn last_hosts(facts: &Facts<'_>) -> Vec<DueDomain> {
     let with_removed = LazyCell::new(|| removed_after_page(facts));
-    let had_several = |tally: &Tally, group, service: Option<&str>| {
+    let had_several = |tally: &HostTally, group, service: Option<&str>| {
         tally.listed() > 1
             || with_removed.contains(&(group, None))
             || with_removed.contains(&(group, service.map(str::to_owned)))
@@ -132,7 +132,7 @@ fn removed_after_page(facts: &Facts<'_>) -> HashSet<(u64, Option<String>)> {
 /// Returns by group the hosts whose failure has left a service without a working host.
 fn last_with_service(
     facts: &Facts<'_>,
-    had_several: impl Fn(&Tally, u64, Option<&str>) -> bool,
+    had_several: impl Fn(&HostTally, u64, Option<&str>) -> bool,
 ) -> Vec<DueDomain> {
     let (census, mut groups) = (facts.census, BTreeMap::<_, Vec<_>>::new());
     let Some(services) = census.services() else {

@@ -33,13 +33,13 @@ pub enum Standing {
 
 /// How a host counts, as a whole or for one of its services.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Entry {
+pub struct CensusEntry {
     pub standing: Standing,
     /// Whether the host answers, and owes its standing to dead services.
     pub is_by_service: bool,
 }
 
-impl Entry {
+impl CensusEntry {
     pub const UP: Self = Self::of_host(Standing::Up);
 
     pub const fn of_host(standing: Standing) -> Self {
@@ -120,9 +120,9 @@ pub fn derive(
 }
 
 /// Returns how a host with this standing counts as a whole.
-pub fn entry(known: KnownHosts<'_>, host: TargetIndex, standing: Standing) -> Entry {
+pub fn entry(known: KnownHosts<'_>, host: TargetIndex, standing: Standing) -> CensusEntry {
     use Standing::{Announced, Elastic, Gathering, Unannounced};
-    Entry {
+    CensusEntry {
         standing,
         is_by_service: matches!(standing, Gathering | Unannounced | Announced | Elastic)
             && known.fleet.services_of(host).next().is_some()
@@ -131,17 +131,17 @@ pub fn entry(known: KnownHosts<'_>, host: TargetIndex, standing: Standing) -> En
 }
 
 /// Returns how a host counts for one of its services, if it counts like this as a `whole`.
-pub fn of_service(state: Option<&HostState>, whole: Entry, service: &str) -> Entry {
+pub fn of_service(state: Option<&HostState>, whole: CensusEntry, service: &str) -> CensusEntry {
     let clock = state.and_then(|state| state.services.get(service));
     if clock.is_some_and(ServiceClock::is_known_dead) {
-        return Entry::of_host(Standing::Maintenance);
+        return CensusEntry::of_host(Standing::Maintenance);
     }
-    let announced = Entry {
+    let announced = CensusEntry {
         standing: Standing::Announced,
         ..whole
     };
     match (clock.filter(|clock| clock.is_dead()), whole.is_by_service) {
-        (None, true) => Entry::UP,
+        (None, true) => CensusEntry::UP,
         (Some(clock), true) if !clock.is_owed() => announced,
         // A death cannot end a service that had already failed.
         (Some(clock), false) if clock.has_page() => announced,

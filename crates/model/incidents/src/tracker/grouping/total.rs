@@ -8,7 +8,7 @@ use crate::{
     tracker::{
         due::{
             facts::Facts,
-            standing::{Entry, Standing},
+            standing::{CensusEntry, Standing},
         },
         values::{Decision, group_of, has},
     },
@@ -29,7 +29,7 @@ pub fn add(facts: &Facts<'_>, draft: &mut Headline, part: &Decision, whole: &Dec
         is_in_scope(host)
             && !has(&part.hosts, host)
             && (state.is_out_for(&services)
-                || census.entry(host) == Entry::of_host(Standing::Announced)
+                || census.entry(host) == CensusEntry::of_host(Standing::Announced)
                 || has(&whole.hosts, host))
     });
     let removed = (whole.removed.len() - part.removed.len()) as u32;

@@ -274,7 +274,7 @@ impl ServiceClocks {
     }
 
     /// Returns the symptom that the host would have without the services that have paged; `None`
-    /// if that is no other, or none.
+    /// unless some dead services have paged and others have not.
     pub fn new_symptom(&self) -> Option<Topic> {
         let mut services = self.0.iter();
         let has_paged = services.any(|service| service.is_dead() && service.is_announced);

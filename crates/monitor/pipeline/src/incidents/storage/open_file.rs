@@ -12,7 +12,7 @@ use heartprobe_storage::{
 use super::{FILE, OpenIncidents};
 use crate::compat::MAX_AGE_OF_BASE;
 
-/// A newer version of [`FILE`], with the same [`Outline`].
+/// A newer version of [`FILE`], with the same [`IncidentOutline`].
 const NEWER: Supplement = Supplement {
     name: "open-newer",
     most_bytes: FILE.most_bytes,
@@ -20,7 +20,7 @@ const NEWER: Supplement = Supplement {
 
 /// What decides about pages. Every change of it replaces the file, for releases that read no other.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Outline {
+pub struct IncidentOutline {
     revision: u64,
     /// Whether figures keep changing. When they stop, no later write would renew the file.
     is_changing: bool,
@@ -28,7 +28,7 @@ pub struct Outline {
     incidents: Vec<(String, Severity, u32, u32)>,
 }
 
-impl Outline {
+impl IncidentOutline {
     /// Returns that of a tracker with this revision and these open incidents.
     pub fn of(revision: u64, is_changing: bool, open: &[Arc<Incident>]) -> Self {
         let incidents = open.iter().map(|incident| {
@@ -54,7 +54,7 @@ pub fn read(folder: &Path) -> Option<OpenIncidents> {
 
 /// Writes the file. It knows the outline that the file has.
 #[derive(Default)]
-pub struct OpenFile(Option<(Outline, SupplementWriter)>);
+pub struct OpenFile(Option<(IncidentOutline, SupplementWriter)>);
 
 impl OpenFile {
     /// Saves a version. One without an outline is the last of the run.
@@ -62,7 +62,7 @@ impl OpenFile {
         &mut self,
         folder: &Path,
         open: &OpenIncidents,
-        outline: Option<Outline>,
+        outline: Option<IncidentOutline>,
     ) -> io::Result<()> {
         if let Some((saved, writer)) = &mut self.0
             && outline.as_ref() == Some(saved)
@@ -96,7 +96,7 @@ fn file_is_replaced_only_for_a_new_outline_and_the_newest_version_is_read() {
     ] {
         let json = format!(r#"{{"format": 1, "open": [], "written": {time}}}"#);
         let open = OpenIncidents::parse(json.as_bytes()).unwrap();
-        let outline = revision.map(|revision| Outline::of(revision, true, &[]));
+        let outline = revision.map(|revision| IncidentOutline::of(revision, true, &[]));
         file.write(folder, &open, outline).unwrap();
         base = if is_replaced { time } else { base };
         let replaced = FILE.read(folder, |json| OpenIncidents::parse(&json));

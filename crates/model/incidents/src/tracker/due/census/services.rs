@@ -6,14 +6,14 @@ use foldhash::HashMap;
 use heartprobe_fleet::Fleet;
 use probe_common::index::{ServiceIndex, TargetIndex};
 
-use super::{Census, DomainIndex, tally::Tally};
-use crate::tracker::due::standing::Entry;
+use super::{Census, DomainIndex, tally::HostTally};
+use crate::tracker::due::standing::CensusEntry;
 
 /// The hosts of one failure domain that have one service.
 #[derive(Debug)]
 pub struct ServiceDomain {
     pub service: Arc<str>,
-    pub tally: Tally,
+    pub tally: HostTally,
     /// Their groups.
     pub groups: Vec<DomainIndex>,
 }
@@ -26,14 +26,14 @@ pub struct ServiceCensus {
     /// Sets of such positions. Each begins with that of the group.
     cohorts: Vec<Vec<usize>>,
     /// The cohort and the entry, by the number of the service.
-    members: Vec<(u32, Entry)>,
+    members: Vec<(u32, CensusEntry)>,
 }
 
 impl ServiceCensus {
     /// Counts all services as up.
     pub fn new(fleet: &Fleet, census: &Census) -> Self {
         let mut counted = Self {
-            members: vec![(0, Entry::UP); fleet.services.len()],
+            members: vec![(0, CensusEntry::UP); fleet.services.len()],
             ..Self::default()
         };
         let (mut numbers, mut cohorts) = (HashMap::default(), Vec::new());
@@ -53,7 +53,7 @@ impl ServiceCensus {
                 let at = *(positions.entry((domain, &*service.name)))
                     .or_insert_with(|| counted.add_domain(domain, &service.name));
                 let found = &mut counted.domains[at];
-                *found.tally.of(Entry::UP) += size;
+                *found.tally.of(CensusEntry::UP) += size;
                 found.groups.extend(group);
                 cohort.push(at);
             }
@@ -72,14 +72,14 @@ impl ServiceCensus {
         self.by_domain.entry(domain).or_default().push(at);
         self.domains.push(ServiceDomain {
             service: service.clone(),
-            tally: Tally::default(),
+            tally: HostTally::default(),
             groups: Vec::new(),
         });
         at
     }
 
     /// Returns whether that has changed the entry.
-    pub fn set(&mut self, service: ServiceIndex, entry: Entry) -> bool {
+    pub fn set(&mut self, service: ServiceIndex, entry: CensusEntry) -> bool {
         let (cohort, current) = &mut self.members[service.get()];
         let before = std::mem::replace(current, entry);
         if before != entry {
@@ -102,7 +102,7 @@ impl ServiceCensus {
         &'a self,
         fleet: &'a Fleet,
         host: TargetIndex,
-    ) -> impl Iterator<Item = (Entry, &'a ServiceDomain)> {
+    ) -> impl Iterator<Item = (CensusEntry, &'a ServiceDomain)> {
         fleet.services_of(host).filter_map(|(number, _)| {
             let &(cohort, entry) = self.members.get(number.get())?;
             let in_group = *self.cohorts[cohort as usize].first()?;

@@ -1,7 +1,7 @@
 //! The hosts of one failure domain, counted by their standing.
 
 use crate::tracker::{
-    due::standing::{Entry, Standing},
+    due::standing::{CensusEntry, Standing},
     thresholds::MANY_HOSTS,
 };
 
@@ -13,7 +13,7 @@ pub const fn is_emergency(unannounced: u32, size: u32) -> bool {
 type ByStanding = [u32; Standing::Maintenance as usize + 1];
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Tally {
+pub struct HostTally {
     by_host: ByStanding,
     by_service: ByStanding,
 }
@@ -23,8 +23,8 @@ fn sum(counts: &ByStanding, standings: &[Standing]) -> u32 {
     counts.sum()
 }
 
-impl Tally {
-    pub const fn of(&mut self, entry: Entry) -> &mut u32 {
+impl HostTally {
+    pub const fn of(&mut self, entry: CensusEntry) -> &mut u32 {
         if entry.is_by_service {
             &mut self.by_service[entry.standing as usize]
         } else {

@@ -23,7 +23,7 @@ fn patched_census_equals_a_new_one() {
     for fleet in crate::tests::churn::fleets().take(400) {
         let (mut new, changed) = (Census::new(&fleet, &topology), fleet.changes_since(&old));
         if let Some((host, _)) = old.iter().nth(patches % 100) {
-            known.set_entry(host, Entry::of_host(Standing::Announced));
+            known.set_entry(host, CensusEntry::of_host(Standing::Announced));
         }
         for (host, _) in fleet.iter() {
             if changed.as_ref().is_some_and(|all| !all.contains(&host)) {
