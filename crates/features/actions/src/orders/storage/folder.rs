@@ -17,6 +17,7 @@ use heartprobe_storage::{
 };
 
 use super::hold::{decided, write_decision};
+use crate::orders::compat::later;
 
 /// How often the files of the hold are polled.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -115,7 +116,7 @@ impl StorageState {
         let mut result = Ok(());
         // Finished orders must reach `RULE.later.json` before they leave `RULE.json`.
         for (name, orders) in changed.into_iter().rev() {
-            if self.changed().contains_key(&*format!("{name}.later")) && result.is_err() {
+            if result.is_err() && self.changed().contains_key(&later(&name)) {
                 self.changed().entry(name).or_insert(orders);
                 continue;
             }

@@ -65,17 +65,13 @@ impl HostState {
 
     /// Returns whether its last verdict put it out of service only for services that have paged.
     pub fn has_only_paged_services(&self) -> bool {
-        self.is_out_by_services() && self.services.all_have_pages()
-    }
-
-    fn is_out_by_services(&self) -> bool {
-        self.history.silence.since().is_none() && self.services.fail_without_probe()
+        self.services.are_only_fault(&self.history) && self.services.all_have_pages()
     }
 
     /// Returns whether by its last verdict the host as a whole is out, or one of these `services`.
     pub fn is_out_for(&self, services: &[&str]) -> bool {
         self.is_out()
-            && (!self.is_out_by_services()
+            && (!self.services.are_only_fault(&self.history)
                 || services.iter().any(|name| self.services.is_dead(name)))
     }
 

@@ -119,7 +119,7 @@ fn removed_after_page(facts: &Facts<'_>) -> HashSet<(u64, Option<String>)> {
         .values()
         .filter(|record| record.is_announced)
     {
-        if record.history.silence.since().is_none() && record.services.fail_without_probe() {
+        if record.services.are_only_fault(&record.history) {
             let dead = record.services.dead();
             found.extend(dead.map(|service| (record.group, Some(service.to_owned()))));
         } else {

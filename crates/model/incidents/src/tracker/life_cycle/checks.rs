@@ -64,17 +64,12 @@ fn of_member(
         None => open.services_of(open.member(host)?),
     };
     let has_page = |name: &str| {
-        Some(
-            clocks
-                .get(host)?
-                .services
-                .get(name)
-                .is_some_and(ServiceClock::has_page),
-        )
+        let service = clocks.get(host).and_then(|state| state.services.get(name));
+        service.is_some_and(ServiceClock::has_page)
     };
     let mut checks = step.view.failed_checks(host)?;
     if named.iter().all(|name| name == ServiceFault::PROBE) {
-        checks.retain(|check| has_page(&check.service) != Some(true));
+        checks.retain(|check| !has_page(&check.service));
     } else {
         checks.retain(|check| named.iter().any(|name| **name == *check.service));
     }

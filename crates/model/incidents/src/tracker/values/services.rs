@@ -241,6 +241,11 @@ impl ServiceClocks {
         self.dead().next().is_some() && !self.is_dead(ServiceFault::PROBE)
     }
 
+    /// Returns whether they alone put their host out of service by its last verdict.
+    pub fn are_only_fault(&self, host: &History) -> bool {
+        host.silence.since().is_none() && self.fail_without_probe()
+    }
+
     /// Returns whether each dead service has an incident of its own.
     pub fn all_have_pages(&self) -> bool {
         let mut services = self.0.iter();
