@@ -7,7 +7,7 @@ use probe_common::index::ClassIndex;
 
 use super::{
     fleet::{fleet, rack},
-    messy::{DAY, MINUTE, Trial},
+    messy::{DAY, MINUTE, Trial, web},
     paging::{pages, with_ldap},
     routine::{changed, with_incident_after, without},
     world::World,
@@ -73,6 +73,34 @@ fn empty_group_pages_unless_it_may_be_empty() {
         assert_eq!(pages(&mut trial).concat(), expected);
         assert!(trial.ended.is_empty());
     }
+}
+
+/// Returns a trial in which two hosts of `ldap` have not paged yet, and two later fleets: one in
+/// which that group is empty, and one without the group.
+fn before_deletion() -> (Trial, [Arc<Fleet>; 2]) {
+    let fleet = with_ldap(web(0..30));
+    let (mut trial, empty) = (Trial::new(&fleet), without(&fleet, web(0..30)));
+    let deleted = changed(&empty, |fleet| fleet.groups[1].gone = true);
+    trial.kill(web(0..2), MINUTE);
+    trial.run_until(2 * MINUTE);
+    (trial, [empty, deleted])
+}
+
+#[test]
+fn deleted_group_does_not_page_for_its_failing_hosts() {
+    let (mut trial, [_, deleted]) = before_deletion();
+    trial.replay.set_fleet(&deleted);
+    assert_eq!(pages(&mut trial), [""; 0]);
+}
+
+#[test]
+fn deleted_group_ends_the_page_for_its_removed_hosts() {
+    let (mut trial, [empty, deleted]) = before_deletion();
+    trial.replay.set_fleet(&empty);
+    assert!(trial.run_until(10 * MINUTE).ended.is_empty());
+    trial.replay.set_fleet(&deleted);
+    assert_eq!(trial.run_until(16 * MINUTE).ended.len(), 1);
+    assert_eq!(pages(&mut trial), ["2 half group=ldap"]);
 }
 
 #[test]

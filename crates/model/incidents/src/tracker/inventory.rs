@@ -171,6 +171,7 @@ impl Inventory {
     ) -> Returns {
         let (fleet, owed) = (&change.new, self.dismiss(departures, clock));
         (self.fleet, self.settings) = (fleet.clone(), step.settings.clone());
+        self.records.retain_groups(fleet);
         self.recount = Some(clock);
         self.unjudged
             .retain_mut(|(host, ..)| change.follow(*host).map(|next| *host = next).is_some());

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use foldhash::HashMap;
-use heartprobe_fleet::Target;
+use foldhash::{HashMap, HashSet};
+use heartprobe_fleet::{Fleet, Target};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -136,6 +136,16 @@ impl Records {
                 let count = new.get_mut(&*host.id.group).filter(|count| **count > 0);
                 count.map(|count| *count -= 1).is_some()
             });
+        }
+    }
+
+    /// Stops counting the removed hosts of groups that have left the configuration. Without its
+    /// healthy hosts, such a group would seem to be all down, and no new host can replace them.
+    pub fn retain_groups(&mut self, fleet: &Fleet) {
+        let groups = fleet.groups.iter().filter(|group| !group.gone);
+        let names: HashSet<_> = groups.map(|group| &*group.name).collect();
+        for HostRecord { removed, .. } in self.0.values_mut() {
+            removed.take_if(|host| !names.contains(&*host.id.group));
         }
     }
 
