@@ -4,7 +4,12 @@
 //! A dead host stays `dead` while its link or route is gone. If that lasts for `dead_after` pings,
 //! the verdict is stale too, and rules wait for fresh pings.
 
-use std::{cell::Cell, collections::HashMap, sync::Arc, time::Duration};
+use std::{
+    cell::Cell,
+    collections::{HashMap, HashSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use heartprobe_cluster::{lost_votes::LostVotes, stale_votes::StaleVotes};
 use heartprobe_fleet::{Class, Fleet, Service};
@@ -94,6 +99,11 @@ impl Observation {
         let old = std::mem::replace(&mut self.fleet, fleet.clone());
         let groups = old.unread.iter().map(|list| (list.group.clone(), now));
         self.completed.extend(groups);
+        if !self.completed.is_empty() {
+            let groups = fleet.groups.iter().filter(|group| !group.gone);
+            let names: HashSet<_> = groups.map(|group| &group.name).collect();
+            self.completed.retain(|name, _| names.contains(name));
+        }
         let moved = fleet.iter().filter(|&(index, target)| {
             let before = old.target(index);
             before.is_some_and(|before| before.address != target.address)
@@ -235,7 +245,7 @@ fn beat_time(policy: SessionPolicy) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use heartprobe_fleet::ExpectedService;
+    use heartprobe_fleet::{ExpectedService, Group, UnreadList};
     use heartprobe_verdicts::verdict::{Outcome, Policy};
 
     use super::*;
@@ -266,6 +276,29 @@ mod tests {
             assert_eq!(run(60, [Unsent, Missed]), [false, true]);
             assert_eq!(run(1, [Missed, Missed]), [is_enough, true]);
         }
+    }
+
+    #[test]
+    fn groups_that_have_left_are_forgotten() {
+        let mut observation = Observation::default();
+        for newest in 0..10 {
+            let name = |number: u64| format!("group-{number}");
+            let unread = UnreadList {
+                group: name(newest).into(),
+                source: String::new(),
+                is_loading: false,
+            };
+            let fleet = Fleet {
+                groups: (newest.saturating_sub(1)..=newest)
+                    .map(|number| Group::named(&name(number)))
+                    .collect(),
+                unread: [unread].into(),
+                ..Fleet::default()
+            };
+            observation.follow(&Arc::new(fleet), Moment(newest));
+        }
+        let expected = HashMap::from([("group-8".into(), Moment(9))]);
+        assert_eq!(observation.completed, expected);
     }
 
     #[test]
