@@ -43,7 +43,7 @@ struct Memory {
     renamed: RenamedHosts,
     namesakes: Namesakes,
     quorum_lost: Option<Moment>,
-    /// The ids of the findings of this run.
+    /// The ids of the findings in the first [`UNWATCHED_AFTER`] of this run.
     found_again: HashSet<String>,
 }
 
@@ -79,9 +79,8 @@ impl Unwatched {
         }
         let mut findings = monitor::findings(live, &self.metrics, now, time);
         findings.extend(memory.stale.findings(live, overview, now, time));
-        let ids = findings.iter().map(|finding| finding.id.clone());
-        memory.found_again.extend(ids);
-        keep_restored(live, &memory.found_again, &mut findings);
+        let age = live.observed.probers.age();
+        keep_restored(live, age, &mut memory.found_again, &mut findings);
         findings
     }
 }
@@ -105,10 +104,16 @@ fn lost_quorum(cluster: &ClusterView, time: u64) -> Finding {
 }
 
 /// Keeps the incidents of the last run open until this run has had time to find their causes again.
-fn keep_restored(live: &Live, found_again: &HashSet<String>, findings: &mut Vec<Finding>) {
-    if live.observed.probers.age() >= UNWATCHED_AFTER {
+fn keep_restored(
+    live: &Live,
+    age: Duration,
+    found_again: &mut HashSet<String>,
+    findings: &mut Vec<Finding>,
+) {
+    if age >= UNWATCHED_AFTER {
         return;
     }
+    found_again.extend(findings.iter().map(|finding| finding.id.clone()));
     for incident in &live.incidents.current().open {
         let headline = &incident.headline;
         if headline.kind == IncidentKind::Unwatched
@@ -126,4 +131,14 @@ fn keep_restored(live: &Live, found_again: &HashSet<String>, findings: &mut Vec<
             });
         }
     }
+}
+
+#[test]
+fn ids_of_findings_are_kept_only_at_the_start() {
+    let (live, mut ids) = (heartprobe_live::testing::sample().live, HashSet::new());
+    for (id, age) in [("empty/a", Duration::ZERO), ("empty/b", UNWATCHED_AFTER)] {
+        let finding = Finding::unwatched(id, Severity::Warning, String::new(), 0);
+        keep_restored(&live, age, &mut ids, &mut vec![finding]);
+    }
+    assert_eq!(Vec::from_iter(ids), ["empty/a"]);
 }
