@@ -10,3 +10,4 @@ mod storage_0_5_0;
 mod storage_0_6_0;
 mod storage_0_7_0;
 mod storage_0_8_0;
+mod storage_0_9_0;
