@@ -1,6 +1,6 @@
 //! What users of a released version rely on works in every later build. The files in
-//! `compatibility/` come from the builds of commits a0978bf (0.1.0), 3ca598b6 (0.2.0) and 013ae201
-//! (0.8.0), and of 0.3.0: add to them, but change nothing that they have.
+//! `compatibility/` come from the builds of commits a0978bf (0.1.0), 3ca598b6 (0.2.0), 013ae201
+//! (0.8.0) and ad68c7ef (0.9.0), and of 0.3.0: add to them, but change nothing that they have.
 
 use std::{
     fs,
