@@ -3,8 +3,8 @@
 use probe_common::index::{ServiceIndex, TargetIndex};
 
 /// The numbers of all services, grouped by target.
-#[derive(Debug)]
-pub(super) struct ServicesByTarget {
+#[derive(Debug, Default)]
+pub struct ServicesByTarget {
     /// For each target, where its services begin. It ends with the last target that has any.
     starts: Vec<u32>,
     services: Vec<ServiceIndex>,
@@ -25,7 +25,7 @@ impl ServicesByTarget {
 
     /// Returns the services of a target, in ascending order.
     #[inline]
-    pub(super) fn get(&self, target: TargetIndex) -> &[ServiceIndex] {
+    pub fn get(&self, target: TargetIndex) -> &[ServiceIndex] {
         let start = |at: usize| {
             self.starts
                 .get(at)

@@ -26,7 +26,7 @@ pub struct Index {
     targets: OnceLock<Numbers>,
     /// By [`Fleet::other_key`].
     other_keys: OnceLock<Numbers>,
-    services: OnceLock<ServicesByTarget>,
+    services: OnceLock<Arc<ServicesByTarget>>,
     pub(super) names: NameIndex,
     pub(super) parents: ParentsOfClasses,
     pub(super) shared_names: OnceLock<Arc<SharedNames>>,
@@ -107,10 +107,7 @@ impl Fleet {
 
     /// Builds the index now, so that no later lookup has to wait for it.
     pub(super) fn create_index(&self) {
-        let _ = (
-            self.alike(0).next(),
-            self.services_of(TargetIndex(0)).next(),
-        );
+        let _ = (self.alike(0).next(), self.services_by_target());
     }
 
     /// Returns whether a target is judged: it is pinged, or a service on it sends beats.
@@ -124,14 +121,18 @@ impl Fleet {
         &self,
         target: TargetIndex,
     ) -> impl Iterator<Item = (ServiceIndex, &Service)> {
-        let pairs = || {
-            self.services()
-                .map(|(index, service)| (service.target, index))
-        };
-        let services = &self.index.services;
-        let numbers = services.get_or_init(|| ServicesByTarget::new(pairs()));
-        let numbers = numbers.get(target).iter().copied();
+        let numbers = self.services_by_target().get(target).iter().copied();
         numbers.filter_map(|index| Some((index, self.service(index)?)))
+    }
+
+    /// Returns the numbers of the services on each target.
+    #[inline]
+    pub fn services_by_target(&self) -> &Arc<ServicesByTarget> {
+        self.index.services.get_or_init(|| {
+            let services = self.services();
+            let pairs = services.map(|(index, service)| (service.target, index));
+            Arc::new(ServicesByTarget::new(pairs))
+        })
     }
 }
 

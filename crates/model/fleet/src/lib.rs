@@ -69,6 +69,7 @@ pub use self::{
     detail::Detail,
     difference::{FleetChange, difference},
     hash::mix,
+    host_services::ServicesByTarget,
     http::{HttpQuery, RedirectTls, TlsHandle},
     id::{ServiceId, ShownTarget, TargetId},
     identity::Identity,

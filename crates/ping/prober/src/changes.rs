@@ -85,6 +85,7 @@ impl Prober {
         if self.has_settled() {
             // The first fleet has a step for each target.
             self.changes.steps.shrink_to_fit();
+            self.heartbeats.settle();
             let ProberShare { prober, of } = self.context.share;
             self.context.observed.probers.set_shared(prober, of);
         }
@@ -106,6 +107,7 @@ impl Prober {
 
     /// Starts a transition. The old classes keep their numbers, so a target is pinged as before until its step is taken.
     fn begin(&mut self, transition: Transition) {
+        self.heartbeats.settle();
         match transition {
             Transition::Fleet(fleet, steps) => {
                 self.context.classes = fleet.classes.iter().map(Class::probe_policy).collect();
@@ -197,6 +199,7 @@ impl Prober {
         | FleetChange::Change(target)
         | FleetChange::Remove(target) = step
         {
+            self.heartbeats.take_over_host(target);
             self.follow_ups.confirmations.forget(target);
             self.follow_ups.witnesses.forget(target);
             if !matches!(step, FleetChange::Change(_)) {

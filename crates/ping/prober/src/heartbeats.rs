@@ -91,9 +91,21 @@ impl Heartbeats {
         }
     }
 
-    /// Begins the change to a new fleet. Each changed service must then be [placed](Self::place).
+    /// Begins the change to a new fleet. Each changed target must then be
+    /// [taken over](Self::take_over_host), and its changed services [placed](Self::place).
     pub(super) fn set_fleet(&mut self, fleet: &Fleet) {
         self.owners.set_fleet(fleet);
+        self.hosts.set_fleet(fleet);
+    }
+
+    /// Gives a target the services that it has in the new fleet. Targets come in ascending order.
+    pub(super) fn take_over_host(&mut self, target: TargetIndex) {
+        self.hosts.take_over(target);
+    }
+
+    /// Ends the change to a new fleet.
+    pub(super) fn settle(&mut self) {
+        self.hosts.settle();
     }
 
     /// Takes over one service from the fleet. Returns a report if that changes its state.
@@ -139,9 +151,8 @@ impl Heartbeats {
     /// Returns whether a ping can change a target's opinion, although its ping state stays this.
     #[inline]
     pub(super) fn awaits_pings(&self, target: TargetIndex, state: PingState) -> bool {
-        let is_regular = |service| self.sweep.is_regular(service);
-        self.hosts.get(target).is_some()
-            && (!state.is_well() || !self.hosts.services(target).all(is_regular))
+        let is_settled = |&service| state.is_well() && self.sweep.is_regular(service);
+        !self.hosts.services(target).iter().all(is_settled)
     }
 
     /// Notes that a target has answered a ping that was `sent` then, and whether raw frames
@@ -150,8 +161,13 @@ impl Heartbeats {
     pub(super) fn note_answer(&mut self, target: TargetIndex, sent: Moment, needs_sockets: bool) {
         if let Some(host) = self.hosts.get_mut(target) {
             host.answered = sent;
-            host.is_restarting = false;
-            if std::mem::replace(&mut host.needs_sockets, needs_sockets) != needs_sockets {
+            self.hosts.restarting.remove(target);
+            if self.hosts.need_sockets.contains(target) != needs_sockets {
+                if needs_sockets {
+                    self.hosts.need_sockets.insert(target);
+                } else {
+                    self.hosts.need_sockets.remove(target);
+                }
                 self.opened.extend(self.hosts.services(target));
             }
         }
@@ -159,15 +175,13 @@ impl Heartbeats {
 
     /// Returns whether an announced restart explains the pings that a target has just missed.
     pub(super) fn is_restarting(&self, target: TargetIndex) -> bool {
-        self.hosts
-            .get(target)
-            .is_some_and(|host| host.is_restarting)
+        self.hosts.restarting.contains(target)
     }
 
     /// Notes that a service is in an announced restart. The agent's restart also covers the pings.
     fn note_restart(&mut self, target: TargetIndex, service: &str) {
-        if let Some(host) = self.hosts.get_mut(target) {
-            host.is_restarting |= service == AGENT;
+        if service == AGENT {
+            self.hosts.restarting.insert(target);
         }
     }
 
@@ -262,7 +276,6 @@ impl Heartbeats {
             known.rare.edit().carried = (silence, Moment(row.newest_beat().at));
         }
         self.known.insert(number, known);
-        self.hosts.add(service.target, number);
         let services = self.known.view(rows, sessions);
         self.owners.add(number, service.identity, services);
         // A target now has the name of these senders, so their next beats must come to the sockets.
@@ -276,11 +289,10 @@ impl Heartbeats {
 
     fn forget(&mut self, number: ServiceIndex, rows: &[Row], sessions: &Sessions) {
         self.owners.remove(number, self.known.view(rows, sessions));
-        let Some(known) = self.known.remove(number) else {
+        if self.known.remove(number).is_none() {
             return;
-        };
+        }
         self.sweep.expect(number, Expectation::Nothing);
-        self.hosts.remove(known.target, number);
         sessions.clear(number);
         sessions.row(rows, number).clear();
     }

@@ -1,123 +1,154 @@
 //! Targets with services, and the times of pings that are needed to judge both together.
+//!
+//! The list of each target's services is the fleet's. The prober takes over a new fleet in the
+//! order of its targets, so the targets that it has not reached yet still use the previous list.
 
-use std::iter;
+use std::sync::Arc;
 
+use heartprobe_fleet::{Fleet, ServicesByTarget};
+use heartprobe_rows::target_bitmap::TargetBitmap;
 use heartprobe_time::Moment;
 use probe_common::index::{ServiceIndex, TargetIndex};
+
+/// How many neighbours get their [`PingTimes`] together.
+const CHUNK: usize = 256;
 
 /// All targets with services.
 #[derive(Default)]
 pub(super) struct ServiceHosts {
-    /// For each target its place in `list`, or [`NONE`] without services. Empty if no target has any.
-    places: Vec<u32>,
-    list: Vec<HostServices>,
-    free: Vec<u32>,
-    /// For each service the next one of its host, or [`NONE`].
-    next: Vec<u32>,
+    services: Arc<ServicesByTarget>,
+    /// During a change: the previous list, and the first target to which it still applies.
+    previous: Option<(Arc<ServicesByTarget>, TargetIndex)>,
+    /// By target. A chunk exists once one of its targets has had a service.
+    times: Vec<Option<Box<[PingTimes; CHUNK]>>>,
+    /// The hosts that answer only pings from sockets, so that acks need them too.
+    pub(super) need_sockets: TargetBitmap,
+    /// The hosts whose agent has been in an announced restart since the last answered ping.
+    pub(super) restarting: TargetBitmap,
 }
 
-const NONE: u32 = u32::MAX;
-
-/// A target with services.
-#[derive(Default)]
-pub(super) struct HostServices {
-    /// The number of its first service.
-    first: u32,
+/// The pings of a target with services.
+#[derive(Clone, Copy, Default)]
+pub(super) struct PingTimes {
     /// When the last answered ping was sent.
     pub(super) answered: Moment,
     /// When the first of the last missed pings was sent.
     pub(super) missed: Moment,
-    /// Whether it answers only pings from sockets, so that acks need them too.
-    pub(super) needs_sockets: bool,
-    /// Whether its agent has been in an announced restart since the last answered ping.
-    pub(super) is_restarting: bool,
 }
 
 impl ServiceHosts {
-    pub(super) fn add(&mut self, target: TargetIndex, service: ServiceIndex) {
-        let at = target.get();
-        if self.places.len() <= at {
-            self.places.resize(at + 1, NONE);
-        }
-        if self.next.len() <= service.get() {
-            self.next.resize(service.get() + 1, NONE);
-        }
-        self.next[service.get()] = NONE;
-        if let Some(last) = self.services(target).last() {
-            self.next[last.get()] = service.0;
-            return;
-        }
-        self.places[at] = self.free.pop().unwrap_or_else(|| {
-            self.list.push(HostServices::default());
-            self.list.len() as u32 - 1
-        });
-        self.list[self.places[at] as usize].first = service.0;
+    /// Begins the change to a new fleet. Each changed target must then be [taken](Self::take_over).
+    pub(super) fn set_fleet(&mut self, fleet: &Fleet) {
+        let previous = std::mem::replace(&mut self.services, fleet.services_by_target().clone());
+        self.previous = Some((previous, TargetIndex(0)));
     }
 
-    /// Removes a service, which the target must have.
-    pub(super) fn remove(&mut self, target: TargetIndex, service: ServiceIndex) {
-        let Some(place) = self.place(target) else {
-            return;
-        };
-        let earlier = self.services(target).take_while(|&other| other != service);
-        match (earlier.last(), self.next[service.get()]) {
-            (Some(previous), next) => self.next[previous.get()] = next,
-            (None, NONE) => {
-                self.list[place] = HostServices::default();
-                self.free.push(place as u32);
-                self.places[target.get()] = NONE;
-            }
-            (None, next) => self.list[place].first = next,
+    /// Applies the new list to all targets up to this one.
+    pub(super) fn take_over(&mut self, target: TargetIndex) {
+        let had_services = !self.services(target).is_empty();
+        if let Some((_, first)) = &mut self.previous {
+            *first = TargetIndex(target.0 + 1);
+        }
+        let has_services = !self.services(target).is_empty();
+        if had_services != has_services {
+            self.need_sockets.remove(target);
+            self.restarting.remove(target);
+            let chunk = target.get() / CHUNK;
+            self.times.resize(self.times.len().max(chunk + 1), None);
+            let create = || Box::new([PingTimes::default(); CHUNK]);
+            self.times[chunk].get_or_insert_with(create)[target.get() % CHUNK] =
+                PingTimes::default();
         }
     }
 
-    /// Returns the services of a target, in the order in which they were added.
+    /// Ends a change, and frees the previous list.
+    pub(super) fn settle(&mut self) {
+        self.previous = None;
+    }
+
+    /// Returns the services of a target.
     #[inline]
-    pub(super) fn services(&self, target: TargetIndex) -> impl Iterator<Item = ServiceIndex> {
-        let first = self.get(target).map(|host| host.first);
-        let next = |&service: &u32| Some(self.next[service as usize]).filter(|&next| next != NONE);
-        iter::successors(first, next).map(ServiceIndex)
+    pub(super) fn services(&self, target: TargetIndex) -> &[ServiceIndex] {
+        match &self.previous {
+            Some((previous, first)) if target >= *first => previous.get(target),
+            _ => self.services.get(target),
+        }
     }
 
     /// Returns the times of a target; `None` if it has no services.
-    pub(super) fn get(&self, target: TargetIndex) -> Option<&HostServices> {
-        self.place(target).map(|place| &self.list[place])
+    #[inline]
+    pub(super) fn get(&self, target: TargetIndex) -> Option<&PingTimes> {
+        let chunk = self.times.get(target.get() / CHUNK)?.as_ref()?;
+        (!self.services(target).is_empty()).then(|| &chunk[target.get() % CHUNK])
     }
 
     /// Returns the same mutably.
-    pub(super) fn get_mut(&mut self, target: TargetIndex) -> Option<&mut HostServices> {
-        self.place(target).map(|place| &mut self.list[place])
-    }
-
-    fn place(&self, target: TargetIndex) -> Option<usize> {
-        let place = *self.places.get(target.get())?;
-        (place != NONE).then_some(place as usize)
+    #[inline]
+    pub(super) fn get_mut(&mut self, target: TargetIndex) -> Option<&mut PingTimes> {
+        self.get(target)?;
+        Some(&mut self.times[target.get() / CHUNK].as_mut()?[target.get() % CHUNK])
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use heartprobe_fleet::Service;
+    use heartprobe_verdicts::session::SessionPolicy;
+
     use super::*;
 
+    const HOSTS: [TargetIndex; 3] = [TargetIndex(5), TargetIndex(6), TargetIndex(700)];
+
+    /// Returns a fleet whose services are on these of the `HOSTS`.
+    fn fleet(hosts: &[usize]) -> Fleet {
+        let policy = SessionPolicy {
+            timeout: 0,
+            interval: 0,
+            critical_after: 2,
+        };
+        let service = |&host: &usize| Some(Service::new(HOSTS[host], "x".into(), [0; 2], policy));
+        Fleet {
+            services: hosts.iter().map(service).collect(),
+            ..Fleet::default()
+        }
+    }
+
+    fn change(hosts: &mut ServiceHosts, services: &[usize]) {
+        hosts.set_fleet(&fleet(services));
+        for host in HOSTS {
+            hosts.take_over(host);
+        }
+        hosts.settle();
+    }
+
     #[test]
-    fn host_exists_while_it_has_services() {
+    fn host_keeps_its_services_until_it_is_taken_over() {
         let mut hosts = ServiceHosts::default();
-        let [a, b, c, d] = [5, 6, 7, 8].map(TargetIndex);
-        let services = [1, 2, 3, 4].map(ServiceIndex);
-        assert!(hosts.get(a).is_none());
-        hosts.add(a, services[0]);
-        hosts.add(a, services[1]);
-        hosts.add(c, services[2]);
-        hosts.get_mut(a).unwrap().answered = Moment(9);
-        hosts.remove(a, services[0]);
-        assert!(hosts.services(a).eq([services[1]]));
-        hosts.remove(a, services[1]);
-        assert!(hosts.get(a).is_none() && hosts.get(b).is_none());
-        hosts.add(d, services[3]);
-        assert_eq!(hosts.get(d).unwrap().answered, Moment(0));
-        hosts.add(d, services[0]);
-        hosts.add(d, services[1]);
-        hosts.remove(d, services[0]);
-        assert!(hosts.services(d).eq([services[3], services[1]]));
+        let counts = |hosts: &ServiceHosts| HOSTS.map(|host| hosts.services(host).len());
+        change(&mut hosts, &[0, 2]);
+        hosts.set_fleet(&fleet(&[0, 0, 1]));
+        assert_eq!(counts(&hosts), [1, 0, 1]);
+        let after_each = HOSTS.map(|host| {
+            hosts.take_over(host);
+            counts(&hosts)
+        });
+        assert_eq!(after_each, [[2, 0, 1], [2, 1, 1], [2, 1, 0]]);
+    }
+
+    #[test]
+    fn host_has_times_while_it_has_services() {
+        let mut hosts = ServiceHosts::default();
+        let answered = |hosts: &ServiceHosts| HOSTS.map(|host| Some(hosts.get(host)?.answered.0));
+        change(&mut hosts, &[0, 2]);
+        for host in [HOSTS[0], HOSTS[2]] {
+            hosts.get_mut(host).unwrap().answered = Moment(9);
+            hosts.restarting.insert(host);
+        }
+        change(&mut hosts, &[0, 0]);
+        assert_eq!(answered(&hosts), [Some(9), None, None]);
+        change(&mut hosts, &[0, 1, 2]);
+        assert_eq!(answered(&hosts), [Some(9), Some(0), Some(0)]);
+        let restarting = HOSTS.map(|host| hosts.restarting.contains(host));
+        assert_eq!(restarting, [true, false, false]);
     }
 }

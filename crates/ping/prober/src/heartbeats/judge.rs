@@ -68,11 +68,11 @@ impl Heartbeats {
         for host in hosts() {
             black_box((
                 table.hosts()[host].is_replaced(),
-                self.hosts.get(host).is_some(),
+                self.hosts.get(host).map(|times| times.answered),
             ));
         }
         for host in hosts() {
-            black_box(self.hosts.services(host).next());
+            black_box(self.hosts.services(host).first().copied());
         }
     }
 

@@ -168,8 +168,8 @@ impl Heartbeats {
     /// Returns when the last answered ping to a host left, and when its last beat arrived.
     fn host_heard(&self, context: &Context, target: TargetIndex) -> [Moment; 2] {
         let pong = self.hosts.get(target).map(|host| host.answered);
-        let services = self.hosts.services(target);
-        let beat = services.map(|service| last_beat(context, service).1).max();
+        let services = self.hosts.services(target).iter();
+        let beat = services.map(|&service| last_beat(context, service).1).max();
         [pong, beat].map(Option::unwrap_or_default)
     }
 }

@@ -38,7 +38,7 @@ impl Heartbeats {
         // A dead target may have answered its last ping, see `Policy::up_after`.
         let answers = ping_state.missed == 0 && ping_state.state != State::Dead;
         let check = &context.observed.table.hosts()[target];
-        for service in self.hosts.services(target) {
+        for &service in self.hosts.services(target) {
             // A service that was matched or adopted by address belongs to the host that is there now.
             let [sender, _] = sessions.row(rows, service).identity();
             if check.is_replaced() && !check.expects(sender as u32) {

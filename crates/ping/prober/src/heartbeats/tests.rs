@@ -541,7 +541,6 @@ fn removed_service_is_unknown_and_its_number_starts_anew() {
         BeatFate::Stranger
     );
     assert_eq!(world.sessions.restarts(FIRST), 0);
-    assert!(world.services.hosts.services(TargetIndex(0)).eq([OTHER]));
     world.set(0, Some(&service(1, [11, 3])));
     assert_eq!(world.row(0).received(), 0);
     assert_eq!(world.receive(beat([11, 3], 3, 1, 4), 9), BeatFate::Ok);

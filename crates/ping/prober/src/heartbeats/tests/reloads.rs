@@ -217,7 +217,7 @@ impl ReloadWorld {
             assert_eq!(row.class(), target.class);
             let hosts = &self.prober.heartbeats.hosts;
             if hosts.get(index).is_some() {
-                let services = hosts.services(index).map(|n| self.name_service(n));
+                let services = hosts.services(index).iter().map(|&n| self.name_service(n));
                 note(format!("{who}: {:?}", services.collect::<BTreeSet<_>>()));
             }
         }
