@@ -29,6 +29,7 @@ mod parents;
 mod ranks;
 pub mod record;
 mod recorder;
+mod restatements;
 mod roster;
 mod search;
 mod splice;

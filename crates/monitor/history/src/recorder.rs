@@ -14,10 +14,9 @@ use std::{
 };
 
 use heartprobe_cluster::faults::{FaultSource, Faults};
-use heartprobe_fleet::{Fleet, Origin, ServiceId};
+use heartprobe_fleet::{Fleet, Origin};
 use heartprobe_live::{
     events::{Subject, restates},
-    overview::SubjectReading,
     snapshot::Live,
 };
 use heartprobe_metrics::MonitorMetrics;
@@ -43,7 +42,8 @@ use super::{
     clock::ClockSetting,
     files::{HistoryWriter, MARK_INTERVAL, dated_files},
     parents::UnexplainedHosts,
-    record::{Record, is_unwell},
+    record::Record,
+    restatements::Restatement,
 };
 
 /// How often the recorder reads the clock. A tick that is late by `PAUSED` means that the process was suspended.
@@ -360,35 +360,38 @@ impl Recorder {
     /// time. If events were missed in between, `lost` is the same moment by the current setting.
     fn begin(&mut self, at: u64, known_until: u64, lost: Option<u64>) -> io::Result<Vec<u8>> {
         let mut records = Record::Start { at, known_until }.encode()?;
-        let mut states = self.unwell();
-        let fleet = self.live.whole_fleet();
+        let overview = self.live.overview();
+        let mut states = Restatement::of_verdicts(&overview, self.setting);
+        let fleet = overview.fleet;
         let mut unwell = HashMap::new();
         if lost.is_some() || !fleet.unread.is_empty() {
             unwell = HistoryEnd::read(&self.folder.path)?.unwell;
-            states.extend(unlisted(&unwell, &fleet, lost.unwrap_or(at)));
+            let mut events = unlisted(&unwell, &fleet, lost.unwrap_or(at));
             if let Some(lost) = lost {
-                states.extend(self.recovered(&unwell, lost));
+                events.extend(self.recovered(&unwell, lost));
             }
+            states.extend(events.into_iter().map(Restatement::from));
         }
         states.sort_by_cached_key(|event| event.time);
         // Changes during the gap become listed events. They reuse the ids of the missed events, of which there were at least as many.
         let newest = self.live.whole_events().sequence();
         // With shards, a start gives the verdicts of the last run new timestamps.
         let is_sharded_start = !self.are_new_recorded && self.live.shared.get().is_some();
-        let is_restated = |event: &PastEvent| {
+        let is_restated = |event: PastEvent| {
             let states = unwell.get(&event.subject()).zip(event.to);
             states.is_some_and(|(&last, new)| restates(last, new))
         };
         let in_gap = states
             .iter_mut()
             .rev()
-            .filter(|event| !(is_sharded_start && is_restated(event)));
+            .filter(|state| !(is_sharded_start && state.event(&fleet).is_some_and(is_restated)));
         let in_gap = in_gap.filter(|event| lost.is_some_and(|lost| event.time >= lost));
         (0..=newest)
             .rev()
             .zip(in_gap)
             .for_each(|(id, event)| event.id = id);
         let new_targets: Vec<_> = self.new_targets(at).collect();
+        let states = states.iter().filter_map(|state| state.event(&fleet));
         for event in new_targets.into_iter().chain(states) {
             records.extend(self.encode(event)?);
             // A huge outage must not push all older events out of the history.
@@ -413,36 +416,6 @@ impl Recorder {
             let subject = Subject::Target(id.clone());
             PastEvent::with_text(0, at, &subject, [None, Some(State::Pending)], "")
         })
-    }
-
-    /// Returns an event that restates the verdict of each target and service that is neither up nor pending.
-    fn unwell(&self) -> Vec<PastEvent> {
-        let overview = self.live.overview();
-        let fleet = &overview.fleet;
-        let event = |subject: Subject, reading: SubjectReading<'_>| {
-            let time = self.setting.wall(reading.verdict.since());
-            let change = [Some(State::Pending), Some(reading.verdict.state())];
-            PastEvent::new(0, time, &subject, change, &reading.cause)
-        };
-        let targets = overview
-            .not_up()
-            .into_iter()
-            .filter_map(|index| overview.target(index));
-        let targets = targets
-            .filter(|reading| is_unwell(reading.verdict.state()))
-            .map(|reading| event(Subject::Target(fleet.id_of(reading.target)), reading));
-        let services = overview
-            .services_other_than_up()
-            .filter(|&(number, _)| is_unwell(overview.service_verdict(number).state()));
-        let services = services.filter_map(|(number, service)| {
-            let reading = overview.service(number)?;
-            let id = ServiceId {
-                target: fleet.id_of(reading.target),
-                service: service.name.clone(),
-            };
-            Some(event(Subject::Service(id), reading))
-        });
-        targets.chain(services).collect()
     }
 
     /// Returns a recovery event for each subject that was `unwell` at `known_until` and is up now. Without that event, the outage
