@@ -1,6 +1,6 @@
 //! What a snapshot shows of a target or a service.
 
-use std::{cmp::Reverse, sync::Arc, time::Duration};
+use std::{cmp::Reverse, hint::black_box, sync::Arc, time::Duration};
 
 use heartprobe_fleet::{Class, Detail, Probe, Service, Target, TargetId};
 use heartprobe_rows::{
@@ -39,6 +39,9 @@ pub struct OneWayDelays {
 /// A host's timestamp is current if at most this many pongs have followed it. One is allowed, because a pong and its timestamp
 /// are not written atomically.
 const MAX_PONGS_SINCE_TIMESTAMP: u32 = 1;
+
+/// How many targets are loaded into the CPU's cache together.
+pub(crate) const PREFETCHED: usize = 32;
 
 /// All data of one target.
 #[derive(Debug)]
@@ -141,8 +144,22 @@ impl Snapshot<'_> {
         of: Option<&'b [TargetIndex]>,
     ) -> impl Iterator<Item = TargetReading<'b>> {
         let count = of.map_or(self.fleet.targets.len(), <[_]>::len);
-        let index = move |at: usize| of.map_or(TargetIndex(at as u32), |of| of[at]);
-        (0..count).filter_map(move |at| TargetReading::new(self, index(at)))
+        (0..count).filter_map(move |at| {
+            if let Some(of) = of.filter(|_| at.is_multiple_of(PREFETCHED)) {
+                self.prefetch(of[at..].iter().copied().take(PREFETCHED));
+            }
+            TargetReading::new(self, of.map_or(TargetIndex(at as u32), |of| of[at]))
+        })
+    }
+
+    /// Loads scattered targets into the CPU's cache, so that their misses overlap.
+    pub(crate) fn prefetch(&self, targets: impl Iterator<Item = TargetIndex>) {
+        for index in targets {
+            if let Some(target) = self.fleet.targets.get(index.get()) {
+                black_box(target.as_ref().map(|target| target.class));
+                black_box(self.verdict(index));
+            }
+        }
     }
 
     /// Returns the target with this id.

@@ -6,8 +6,8 @@ use heartprobe_rows::marks::union;
 use probe_common::index::TargetIndex;
 
 use super::{
-    family::{has_sparse, write_family},
-    target_families::{Kept, PER_TARGET, SPARSE},
+    family::{SparseTargets, write_family},
+    target_families::{Kept, PER_TARGET},
     text::Text,
 };
 use crate::snapshot::Snapshot;
@@ -24,10 +24,10 @@ pub(super) fn write(
     exceptions: &[TargetIndex],
 ) -> io::Result<usize> {
     let complete = most_telling(snapshot, exceptions);
-    let (mut lossy, mut sparse) = (Vec::new(), Vec::new());
+    let (mut lossy, mut sparse) = (Vec::new(), SparseTargets::default());
     for reading in snapshot.readings(Some(exceptions)) {
         lossy.extend(reading.is_lossy().then_some(reading.index));
-        sparse.extend(has_sparse(&reading).then_some(reading.index));
+        sparse.add(&reading);
     }
     let complete_or_lossy = union(&[&complete, &lossy]);
     for family in &PER_TARGET {
@@ -38,9 +38,7 @@ pub(super) fn write(
         };
         write_family(text, snapshot, family, Some(targets))?;
     }
-    for family in &SPARSE {
-        write_family(text, snapshot, family, Some(&sparse))?;
-    }
+    sparse.write(text, snapshot)?;
     Ok(exceptions.len() - complete.len())
 }
 

@@ -12,9 +12,22 @@ use super::{
 };
 use crate::{readings::TargetReading, snapshot::Snapshot};
 
-pub(super) fn has_sparse(reading: &TargetReading<'_>) -> bool {
-    let mut families = SPARSE.iter();
-    families.any(|family| (family.value)(reading).is_some())
+/// The targets that have a sample of each of the [`SPARSE`] families. To read a target takes most
+/// of the time, so one pass finds those of all families.
+#[derive(Default)]
+pub(super) struct SparseTargets([Vec<TargetIndex>; SPARSE.len()]);
+
+impl SparseTargets {
+    pub(super) fn add(&mut self, reading: &TargetReading<'_>) {
+        for (family, targets) in SPARSE.iter().zip(&mut self.0) {
+            targets.extend((family.value)(reading).map(|_| reading.index));
+        }
+    }
+
+    pub(super) fn write(&self, text: &mut Text<'_>, snapshot: &Snapshot<'_>) -> io::Result<()> {
+        let mut families = SPARSE.iter().zip(&self.0);
+        families.try_for_each(|(family, of)| write_family(text, snapshot, family, Some(of)))
+    }
 }
 
 /// Writes a family for these targets, or for all.

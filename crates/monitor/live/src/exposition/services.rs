@@ -11,7 +11,11 @@ use super::{
     text::{self, Text},
     up_to_target,
 };
-use crate::{overview::Overview, readings::ServiceReading, snapshot::Snapshot};
+use crate::{
+    overview::Overview,
+    readings::{PREFETCHED, ServiceReading},
+    snapshot::Snapshot,
+};
 
 /// A family with one sample for each service.
 struct PerService {
@@ -98,7 +102,15 @@ pub(super) fn write(text: &mut Text<'_>, snapshot: &Snapshot<'_>) -> io::Result<
     let read = |index| ServiceReading::new(snapshot, index, fleet.service(index)?);
     // Labels of groups and hosts are mostly shared, and can be long. They are not copied.
     let (mut names, mut services) = (Vec::new(), Vec::new());
-    for reading in shown(snapshot).into_iter().filter_map(read) {
+    let shown = shown(snapshot);
+    let shown = shown.chunks(PREFETCHED).flat_map(|batch| {
+        let hosts = batch
+            .iter()
+            .map(|&index| Some(fleet.service(index)?.target));
+        snapshot.prefetch(hosts.flatten());
+        batch.iter().copied()
+    });
+    for reading in shown.filter_map(read) {
         let start = names.len();
         text::target(&mut names, reading.target.label());
         names.extend_from_slice(b"\",service=\"");

@@ -7,9 +7,9 @@ use heartprobe_rows::histograms::TARGET_RTT_BOUNDS_NS;
 
 use super::{
     bounds, exceptions,
-    family::{has_sparse, write_family},
+    family::{SparseTargets, write_family},
     further_labels,
-    target_families::{CERTIFICATE, PER_TARGET, SPARSE},
+    target_families::{CERTIFICATE, PER_TARGET},
     text::Text,
     up_to_target,
 };
@@ -42,12 +42,11 @@ fn write_all(text: &mut Text<'_>, snapshot: &Snapshot<'_>) -> io::Result<()> {
     for family in &PER_TARGET {
         write_family(text, snapshot, family, None)?;
     }
-    // To iterate over the fleet takes most of the time, so it is done only once for all sparse families.
-    let sparse = snapshot.readings(None).filter(has_sparse);
-    let sparse: Vec<_> = sparse.map(|reading| reading.index).collect();
-    SPARSE
-        .iter()
-        .try_for_each(|family| write_family(text, snapshot, family, Some(&sparse)))
+    let mut sparse = SparseTargets::default();
+    for reading in snapshot.readings(None) {
+        sparse.add(&reading);
+    }
+    sparse.write(text, snapshot)
 }
 
 pub(super) fn write_histograms(text: &mut Text<'_>, snapshot: &Snapshot<'_>) -> io::Result<()> {
