@@ -16,6 +16,7 @@ mod unconfirmed;
 
 use std::{
     collections::HashMap,
+    hint::black_box,
     sync::{Arc, mpsc},
     time::Duration,
 };
@@ -81,6 +82,9 @@ const TURN_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The maximum number of disputed or flapping targets that are logged at once. The rest are only counted.
 const LINES: usize = 10;
+
+/// How many reports are loaded into the CPU's cache together.
+const PREFETCHED: usize = 32;
 
 /// What turns reports into verdicts.
 pub struct Publisher {
@@ -186,7 +190,11 @@ impl Publisher {
 
     fn publish(&mut self, reports: Vec<Report>) {
         self.offset = clock::offset();
-        for report in reports {
+        let mut reports = reports.into_iter();
+        while let Some(report) = reports.next() {
+            if reports.len().is_multiple_of(PREFETCHED) {
+                self.prefetch(&reports.as_slice()[..reports.len().min(PREFETCHED)]);
+            }
             match report {
                 // Each prober reports it.
                 Report::Fleet(fleet)
@@ -261,6 +269,24 @@ impl Publisher {
             }
         }
         self.finish();
+    }
+
+    /// Loads what these reports will need into the CPU's cache, so that the misses overlap.
+    fn prefetch(&self, reports: &[Report]) {
+        let published = &self.live.published;
+        for report in reports {
+            if let &Report::Opinion {
+                target, service, ..
+            } = report
+            {
+                let class = self.fleet.target(target).map(|target| target.class);
+                black_box((class, published.verdicts.get(target)));
+                if let Some(service) = service {
+                    let host = self.fleet.service(service).map(|service| service.target);
+                    black_box((host, published.service_verdicts.get(service)));
+                }
+            }
+        }
     }
 
     /// Records this monitor's new opinion. A host that answers remains a zombie while one of its services has an inherited `dead`
