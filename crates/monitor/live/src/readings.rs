@@ -184,8 +184,11 @@ impl Snapshot<'_> {
             Detail::Exceptions => {
                 let (live, len) = (self.live, self.fleet.targets.len());
                 let flapping: Vec<_> = self.flapping.iter().map(|row| TargetIndex(row.0)).collect();
+                // In a start, all targets are pending.
+                let mut unwell = live.published.verdicts.other_than_up(len);
+                unwell.retain(|&target| self.verdict(target).state() != State::Pending);
                 let candidates = union(&[
-                    &live.published.verdicts.other_than_up(len),
+                    &unwell,
                     &live.observed.target_states.troubled(len),
                     &live.observed.paths.with_loss(len),
                     &flapping,

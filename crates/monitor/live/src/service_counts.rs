@@ -127,9 +127,9 @@ impl Overview<'_> {
     ) -> BTreeMap<(Arc<str>, u32), ServiceCounts> {
         let fleet = &self.fleet;
         let sizes = self.own.live.service_sizes.get(fleet, || sizes(fleet));
-        let all = sizes.iter().map(|(key, &hosts)| {
+        let all = sizes.iter().map(|((name, group), &hosts)| {
             let not_up = Vec::new();
-            (key.clone(), ServiceCounts { hosts, not_up })
+            ((name, *group), ServiceCounts { hosts, not_up })
         });
         let mut all: BTreeMap<_, _> = all.collect();
         for (number, service) in self.services_other_than_up() {
@@ -137,12 +137,14 @@ impl Overview<'_> {
             let verdict = self.service_verdict(number);
             if verdict.state() != State::Up
                 && let Some(group) = group_of(fleet, service)
-                && let Some(counts) = all.get_mut(&(service.name.clone(), group))
+                && let Some(counts) = all.get_mut(&(&service.name, group))
             {
                 counts.add_not_up(verdict, failure(verdict, service).as_deref(), 1);
             }
         }
-        all
+        let all = all.into_iter();
+        all.map(|((name, group), counts)| ((name.clone(), group), counts))
+            .collect()
     }
 }
 
