@@ -31,7 +31,7 @@ use probe_common::{
     wire::{Kind, Packet},
 };
 
-use super::reading::{ReadProgress, read};
+use super::reading::{ReadProgress, read_batches};
 
 /// How many beats one call reads.
 const BATCH: usize = 64;
@@ -112,15 +112,15 @@ impl BeatSockets {
         self.last_read > 1
     }
 
-    /// Reads waiting beats, as many as one turn has time for. Calls `on_beat` with those that have a valid tag, and sends the
-    /// answers that it returns.
+    /// Reads waiting beats, as many as one turn has time for. Passes those that have a valid tag
+    /// to `handler`, and sends the answers that it returns.
     ///
     /// # Errors
     /// If the sockets cannot be read.
     pub fn receive(
         &mut self,
         keys: &[Key; 2],
-        on_beat: &mut BeatHandler<'_>,
+        handler: &mut dyn BeatHandler,
     ) -> io::Result<ReadProgress> {
         let mut progress = ReadProgress {
             until: clock::monotonic(),
@@ -130,40 +130,33 @@ impl BeatSockets {
         for ready in self.watch.ready()? {
             let BeatChannel { socket, answers } = &mut self.channels[ready.position];
             let (counters, metrics, forged) = (&self.counters, &self.metrics, &mut self.forged);
-            let (until, lost) = read(socket, &mut self.inbox, BATCH, 0, |datagram| {
-                let verified = verify(datagram, keys);
-                let has_wrong_tag = matches!(verified, Err(BeatFate::Forged));
-                let fate = match verified {
-                    Err(fate) => fate,
-                    Ok((beat, key)) => {
-                        let arrival = Arrival {
-                            source: datagram.source,
-                            interface: datagram.interface,
-                            at: datagram.received,
-                            key: Some(KeyId::of(key)),
-                        };
-                        let (fate, answer) = on_beat(&beat, arrival);
-                        if let Some(answer) = answer {
-                            if answers.len() >= BATCH {
-                                socket.flush(answers);
-                            }
-                            let bytes = answer.encode(key).to_bytes();
-                            answers.push(datagram.source, datagram.local, bytes);
-                            metrics
-                                .pings
-                                .acks
-                                .inc_by(u64::from(answer.kind == Kind::Ack));
-                        }
-                        fate
+            let (until, lost) = read_batches(socket, &mut self.inbox, BATCH, 0, |batch| {
+                let verify = |datagram| verify(datagram, keys);
+                let verified: Vec<_> = batch.iter().map(verify).collect();
+                let beats = verified.iter().flatten();
+                handler.prefetch(&beats.map(|(beat, _)| beat.identity()).collect::<Vec<_>>());
+                for (datagram, verified) in batch.iter().zip(verified) {
+                    if matches!(verified, Err(BeatFate::Forged)) {
+                        report_wrong_key(datagram, &self.wrong_keys, forged);
                     }
-                };
-                if has_wrong_tag {
-                    report_wrong_key(datagram, &self.wrong_keys, forged);
+                    let fate = match verified {
+                        Err(fate) => fate,
+                        Ok((beat, key)) => {
+                            let (fate, answer) = handler.receive(&beat, arrival(datagram, key));
+                            if let Some(answer) = answer {
+                                let bytes = answer.encode(key).to_bytes();
+                                answers.push(datagram.source, datagram.local, bytes);
+                                let acks = u64::from(answer.kind == Kind::Ack);
+                                metrics.pings.acks.inc_by(acks);
+                            }
+                            fate
+                        }
+                    };
+                    counters.count_beat(fate);
                 }
-                counters.count_beat(fate);
-                self.last_read += 1;
+                socket.flush(answers);
+                self.last_read += batch.len();
             })?;
-            socket.flush(answers);
             progress.until = progress.until.min(until);
             if lost > 0 {
                 self.metrics.pings.overflows.inc_by(lost.into());
@@ -181,6 +174,15 @@ fn verify<'a>(
 ) -> Result<(Beat, &'a Key), BeatFate> {
     let packet = Packet::from_bytes(datagram.bytes).map_err(|_| BeatFate::Malformed)?;
     Beat::verify_with_signer(&packet, keys)
+}
+
+fn arrival(datagram: &ReceivedDatagram<'_>, key: &Key) -> Arrival {
+    Arrival {
+        source: datagram.source,
+        interface: datagram.interface,
+        at: datagram.received,
+        key: Some(KeyId::of(key)),
+    }
 }
 
 fn report_wrong_key(datagram: &ReceivedDatagram<'_>, senders: &WrongKeys, log: &mut LogLimit<()>) {

@@ -34,6 +34,19 @@ pub(super) fn read(
     expected: usize,
     mut take: impl FnMut(&ReceivedDatagram<'_>),
 ) -> io::Result<(Moment, u32)> {
+    read_batches(socket, inbox, size, expected, |batch| {
+        batch.iter().for_each(&mut take);
+    })
+}
+
+/// Works like [`read`], but calls the function for each batch.
+pub(super) fn read_batches(
+    socket: &Socket,
+    inbox: &mut Inbox,
+    size: usize,
+    expected: usize,
+    mut take: impl FnMut(&[ReceivedDatagram<'_>]),
+) -> io::Result<(Moment, u32)> {
     let mut until = clock::monotonic();
     for _ in 0..MAX_READS + expected.div_ceil(size) {
         let begin = clock::monotonic();
@@ -45,14 +58,14 @@ pub(super) fn read(
             }
             count => count.unwrap_or(0),
         };
-        for datagram in inbox.datagrams() {
-            take(&datagram);
-            until = datagram.received;
-        }
+        let mut batch = Vec::with_capacity(count);
+        batch.extend(inbox.datagrams());
+        take(&batch);
         if count < size {
             until = begin;
             break;
         }
+        until = batch.last().map_or(until, |last| last.received);
     }
     Ok((until, socket.take_dropped()))
 }

@@ -134,7 +134,7 @@ impl Engine for Engines {
         &mut self,
         table: &Table,
         classes: &[ProbePolicy],
-        on_beat: &mut BeatHandler<'_>,
+        handler: &mut dyn BeatHandler,
     ) -> Result<EngineProgress, EngineError> {
         let pongs = self.sockets.receive(table, classes)?;
         let mut progress = EngineProgress {
@@ -144,7 +144,7 @@ impl Engine for Engines {
             rejected: std::mem::take(&mut self.sockets.rejected),
         };
         if let Some(sockets) = &mut self.beats {
-            let beats = sockets.receive(&self.sockets.settings.keys, on_beat)?;
+            let beats = sockets.receive(&self.sockets.settings.keys, handler)?;
             progress.beats_until = beats.until;
             progress.overflows.extend(beats.overflows);
         }

@@ -6,8 +6,9 @@
 //! confirming pings. The order matters: after a stall, pongs that waited in the sockets, with the
 //! kernel's time, are read before their pings are judged. So a stall raises no false alarm.
 //!
-//! The stages of a turn are methods of [`Prober`], in `changes`, `sending` and `judging`. The other
-//! modules do not see the prober: they own their state, and read a shared `Context`.
+//! The stages of a turn are methods of [`Prober`], in `changes`, `receiving`, `sending` and
+//! `judging`. The other modules do not see the prober: they own their state, and read a shared
+//! `Context`.
 
 #![forbid(unsafe_code)]
 
@@ -19,6 +20,7 @@ mod interruptions;
 mod judging;
 mod ping_reason;
 mod ports;
+mod receiving;
 mod report;
 mod schedule;
 mod sending;
@@ -37,10 +39,8 @@ use heartprobe_rows::{
     outages::Interface,
 };
 use heartprobe_time::{Moment, nanos};
-use heartprobe_verdicts::agent_note::AgentNote;
 use heartprobe_verdicts::heard_beat::HeardBeat;
 use probe_common::{
-    beat::BeatFate,
     index::{InterfaceIndex, RowIndex, ServiceIndex, TargetIndex},
     ports::Ports,
 };
@@ -193,33 +193,6 @@ impl Prober {
         self.try_first_ports(now, engine, clock)?;
         self.check_fitness(now);
         Ok(())
-    }
-
-    /// Reads the pongs and beats that wait in the sockets.
-    fn receive(&mut self, engine: &mut dyn Engine) -> Result<EngineProgress, EngineError> {
-        let observed = &*self.context.observed;
-        let rows = observed.table.rows();
-        engine.receive(
-            &observed.table,
-            &self.context.classes,
-            &mut |beat, arrival| {
-                self.changes.beats_read += 1;
-                if AgentNote::is_in(beat.message()) {
-                    let (note, sessions) = (beat.message(), &observed.sessions);
-                    let report = self.heartbeats.receive_note(note, arrival, rows, sessions);
-                    self.reports.extend(report);
-                    // Like a query, a note is valid and records no heartbeat.
-                    return (BeatFate::Duplicate, None);
-                }
-                if let Some(receiver) = observed.beat_receiver.get()
-                    && let Some(answer) = receiver.receive_beat(beat, arrival)
-                {
-                    return answer;
-                }
-                self.heartbeats
-                    .receive(beat, arrival, rows, &observed.sessions)
-            },
-        )
     }
 
     /// Records the overflows of sockets, and the ICMP errors.

@@ -57,8 +57,8 @@ pub trait Engine {
         self.send(table, classes, targets, departures)
     }
 
-    /// Reads as many waiting messages as one turn has time for. Records pongs in their rows, and calls `on_beat` for each beat with a
-    /// valid tag.
+    /// Reads as many waiting messages as one turn has time for. Records pongs in their rows, and
+    /// passes each beat with a valid tag to `handler`.
     ///
     /// # Errors
     /// If nothing can be received any more: continuing would make every host dead.
@@ -66,7 +66,7 @@ pub trait Engine {
         &mut self,
         table: &Table,
         classes: &[ProbePolicy],
-        on_beat: &mut BeatHandler<'_>,
+        handler: &mut dyn BeatHandler,
     ) -> Result<EngineProgress, EngineError>;
 
     /// Returns the overdue replies that were read since the last call. By default there are none.
@@ -150,8 +150,14 @@ pub struct WitnessReport {
     pub result: WitnessResult,
 }
 
-/// Judges a beat, and returns the answer to send, if there is one.
-pub type BeatHandler<'a> = dyn FnMut(&Beat, Arrival) -> (BeatFate, Option<Message>) + 'a;
+/// Takes the beats that an engine has read.
+pub trait BeatHandler {
+    /// Announces the identities in the next beats, so that their cache misses can overlap.
+    fn prefetch(&self, identities: &[[u64; 2]]);
+
+    /// Judges a beat, and returns the answer to send, if there is one.
+    fn receive(&mut self, beat: &Beat, arrival: Arrival) -> (BeatFate, Option<Message>);
+}
 
 /// How far an engine has read.
 #[derive(Clone, Debug)]

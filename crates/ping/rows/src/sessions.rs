@@ -313,7 +313,11 @@ impl Sessions {
 
     /// Stores how many beats of a service are lost; the count never decreases. Only for the prober.
     pub fn set_lost(&self, service: ServiceIndex, lost: u32) {
-        self.entries[service].lost.fetch_max(lost, Relaxed);
+        let count = &self.entries[service].lost;
+        // An atomic maximum would wait for all earlier writes.
+        if lost > count.load(Relaxed) {
+            count.store(lost, Relaxed);
+        }
     }
 
     /// Counts a restart of a sender. Only for the prober.

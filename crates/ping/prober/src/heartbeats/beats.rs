@@ -22,6 +22,19 @@ use super::{Heartbeats, warnings::BeatWarning};
 const INTERFACES: usize = 64;
 
 impl Heartbeats {
+    /// Loads what [`Self::receive`] reads for the senders with these identities into the CPU's cache.
+    pub(crate) fn prefetch_senders(
+        &self,
+        identities: &[[u64; 2]],
+        rows: &[Row],
+        sessions: &Sessions,
+    ) {
+        for number in self.owners.prefetch(identities) {
+            black_box((sessions.row(rows, number).class(), sessions.state(number)));
+            self.get(number).inspect(|known| known.prefetch());
+        }
+    }
+
     /// Judges a beat that arrived at a socket with a valid tag, and records it if it counts. Also returns the answer, if its
     /// sender asked for one.
     pub(crate) fn receive(

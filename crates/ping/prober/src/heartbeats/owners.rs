@@ -65,6 +65,15 @@ impl BeatOwners {
         (self.part.as_ref()).is_some_and(|part| part.is_elsewhere(host, source))
     }
 
+    /// Loads the index for these identities into the CPU's cache, and returns their likely services.
+    pub(super) fn prefetch(&self, identities: &[[u64; 2]]) -> Vec<ServiceIndex> {
+        for &identity in identities {
+            self.names.prefetch(identity);
+        }
+        let likely = |&identity| self.names.candidates(identity).next();
+        identities.iter().filter_map(likely).collect()
+    }
+
     /// Returns the service that is configured with this identity.
     fn by_name(&self, identity: [u64; 2], services: ServicesView<'_>) -> Option<ServiceIndex> {
         let mut candidates = self.names.candidates(identity);

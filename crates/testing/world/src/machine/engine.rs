@@ -134,11 +134,11 @@ impl Engine for WorldEngine {
         &mut self,
         _: &Table,
         _: &[ProbePolicy],
-        on_beat: &mut BeatHandler<'_>,
+        handler: &mut dyn BeatHandler,
     ) -> Result<EngineProgress, EngineError> {
         if let Some(beats) = &mut self.world.lock().sockets[self.monitor].beats {
             for (beat, arrival) in beats.drain(..) {
-                on_beat(&beat, arrival);
+                handler.receive(&beat, arrival);
             }
         }
         Ok(EngineProgress {

@@ -3,7 +3,7 @@
 //! Services have dense numbers, so the links of all chains fit into one array. An insertion then
 //! misses the cache once. A B-tree misses it at each level, and a hash map takes twice the memory.
 
-use std::iter;
+use std::{hint::black_box, iter};
 
 use probe_common::index::ServiceIndex;
 
@@ -70,6 +70,15 @@ impl ServiceChains {
     pub(super) fn get(&self, hash: u32, mask: u32) -> impl Iterator<Item = ServiceIndex> {
         self.members(hash)
             .filter_map(move |(service, found)| ((found ^ hash) & mask == 0).then_some(service))
+    }
+
+    /// Loads the first link of a chain into the CPU's cache.
+    #[inline]
+    pub(super) fn prefetch(&self, hash: u32) {
+        // An empty chain reads the last link instead, because a branch would wait for the head.
+        let head = self.heads.get(self.chain_of(hash)).copied().unwrap_or(END);
+        let first = (head as usize).min(self.links.len().saturating_sub(1));
+        black_box(self.links.get(first).map(|link| link.next));
     }
 
     /// Returns all services with their hashes.

@@ -25,6 +25,10 @@ impl IdentityIndex {
         self.0.get(hash(identity), u32::MAX)
     }
 
+    pub(super) fn prefetch(&self, identity: [u64; 2]) {
+        self.0.prefetch(hash(identity));
+    }
+
     /// Returns the services of a host, and sometimes those of another one.
     pub(super) fn of_host(&self, host: u64) -> impl Iterator<Item = ServiceIndex> {
         self.0.get(host as u32, HOST_MASK)

@@ -239,7 +239,7 @@ impl Engine for Network {
         &mut self,
         _: &Table,
         _: &[ProbePolicy],
-        _: &mut BeatHandler<'_>,
+        _: &mut dyn BeatHandler,
     ) -> Result<EngineProgress, EngineError> {
         let now = Moment(self.clock.now());
         self.deliver(now);

@@ -376,10 +376,10 @@ impl Engine for Network<'_> {
         &mut self,
         _: &Table,
         _: &[ProbePolicy],
-        on_beat: &mut BeatHandler<'_>,
+        handler: &mut dyn BeatHandler,
     ) -> Result<EngineProgress, EngineError> {
         for (beat, arrival) in self.waiting.drain(..) {
-            on_beat(&beat, arrival);
+            handler.receive(&beat, arrival);
         }
         Ok(EngineProgress {
             pongs_until: Moment(self.now),

@@ -567,7 +567,7 @@ impl Engine for SimulatedNetwork {
         &mut self,
         _: &Table,
         classes: &[ProbePolicy],
-        on_beat: &mut BeatHandler<'_>,
+        handler: &mut dyn BeatHandler,
     ) -> Result<EngineProgress, EngineError> {
         self.deliver();
         let now = self.clock.now();
@@ -591,7 +591,7 @@ impl Engine for SimulatedNetwork {
                     at: Moment(incoming.received),
                     key: None,
                 };
-                on_beat(&beat, arrival);
+                handler.receive(&beat, arrival);
             }
         }
         let since = std::mem::replace(&mut self.read_until, now);
