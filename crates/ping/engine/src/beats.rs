@@ -131,6 +131,7 @@ impl BeatSockets {
             let BeatChannel { socket, answers } = &mut self.channels[ready.position];
             let (counters, metrics, forged) = (&self.counters, &self.metrics, &mut self.forged);
             let (until, lost) = read_batches(socket, &mut self.inbox, BATCH, 0, |batch| {
+                let batch: Vec<_> = batch.datagrams().collect();
                 let verify = |datagram| verify(datagram, keys);
                 let verified: Vec<_> = batch.iter().map(verify).collect();
                 let beats = verified.iter().flatten();
@@ -156,6 +157,7 @@ impl BeatSockets {
                 }
                 socket.flush(answers);
                 self.last_read += batch.len();
+                batch.last().map(|last| last.received)
             })?;
             progress.until = progress.until.min(until);
             if lost > 0 {

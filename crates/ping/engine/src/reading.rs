@@ -35,17 +35,23 @@ pub(super) fn read(
     mut take: impl FnMut(&ReceivedDatagram<'_>),
 ) -> io::Result<(Moment, u32)> {
     read_batches(socket, inbox, size, expected, |batch| {
-        batch.iter().for_each(&mut take);
+        let mut last = None;
+        for datagram in batch.datagrams() {
+            take(&datagram);
+            last = Some(datagram.received);
+        }
+        last
     })
 }
 
-/// Works like [`read`], but calls the function for each batch.
+/// Works like [`read`], but calls the function for each batch. It returns when the batch's last
+/// datagram arrived.
 pub(super) fn read_batches(
     socket: &Socket,
     inbox: &mut Inbox,
     size: usize,
     expected: usize,
-    mut take: impl FnMut(&[ReceivedDatagram<'_>]),
+    mut take: impl FnMut(&Inbox) -> Option<Moment>,
 ) -> io::Result<(Moment, u32)> {
     let mut until = clock::monotonic();
     for _ in 0..MAX_READS + expected.div_ceil(size) {
@@ -58,14 +64,11 @@ pub(super) fn read_batches(
             }
             count => count.unwrap_or(0),
         };
-        let mut batch = Vec::with_capacity(count);
-        batch.extend(inbox.datagrams());
-        take(&batch);
+        until = take(inbox).unwrap_or(until);
         if count < size {
             until = begin;
             break;
         }
-        until = batch.last().map_or(until, |last| last.received);
     }
     Ok((until, socket.take_dropped()))
 }

@@ -107,12 +107,16 @@ impl Prober {
 
     /// Starts a transition. The old classes keep their numbers, so a target is pinged as before until its step is taken.
     fn begin(&mut self, transition: Transition) {
+        // The steps of the last change may have ended before its last target.
         self.heartbeats.settle();
         match transition {
             Transition::Fleet(fleet, steps) => {
                 self.context.classes = fleet.classes.iter().map(Class::probe_policy).collect();
                 self.follow_ups.confirmations.set_classes(&fleet.classes);
-                self.heartbeats.set_fleet(&fleet);
+                // Only the first prober hears beats.
+                if self.context.share.prober == 0 {
+                    self.heartbeats.set_fleet(&fleet);
+                }
                 self.ports.set_fleet_size(fleet.targets.len());
                 self.follow_ups.rejections.forget_addresses();
                 self.changes.steps = steps;

@@ -151,8 +151,8 @@ impl Heartbeats {
     /// Returns whether a ping can change a target's opinion, although its ping state stays this.
     #[inline]
     pub(super) fn awaits_pings(&self, target: TargetIndex, state: PingState) -> bool {
-        let is_settled = |&service| state.is_well() && self.sweep.is_regular(service);
-        !self.hosts.services(target).iter().all(is_settled)
+        let is_quiet = |&service| state.is_well() && self.sweep.is_regular(service);
+        !self.hosts.services(target).iter().all(is_quiet)
     }
 
     /// Notes that a target has answered a ping that was `sent` then, and whether raw frames

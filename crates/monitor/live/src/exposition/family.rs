@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{readings::TargetReading, snapshot::Snapshot};
 
-/// The targets that have a sample of each of the [`SPARSE`] families. To read a target takes most
+/// For each of the [`SPARSE`] families, the targets that have a sample. Reading a target takes most
 /// of the time, so one pass finds those of all families.
 #[derive(Default)]
 pub(super) struct SparseTargets([Vec<TargetIndex>; SPARSE.len()]);

@@ -10,8 +10,8 @@ use heartprobe_rows::target_bitmap::TargetBitmap;
 use heartprobe_time::Moment;
 use probe_common::index::{ServiceIndex, TargetIndex};
 
-/// How many neighbours get their [`PingTimes`] together.
-const CHUNK: usize = 256;
+/// How many consecutive targets get their [`PingTimes`] together.
+const CHUNK: usize = 64;
 
 /// All targets with services.
 #[derive(Default)]
@@ -47,7 +47,7 @@ impl ServiceHosts {
     pub(super) fn take_over(&mut self, target: TargetIndex) {
         let had_services = !self.services(target).is_empty();
         if let Some((_, first)) = &mut self.previous {
-            *first = TargetIndex(target.0 + 1);
+            first.0 = first.0.max(target.0 + 1);
         }
         let has_services = !self.services(target).is_empty();
         if had_services != has_services {
@@ -82,7 +82,7 @@ impl ServiceHosts {
         (!self.services(target).is_empty()).then(|| &chunk[target.get() % CHUNK])
     }
 
-    /// Returns the same mutably.
+    /// Returns the times of a target for writing; `None` if it has no services.
     #[inline]
     pub(super) fn get_mut(&mut self, target: TargetIndex) -> Option<&mut PingTimes> {
         self.get(target)?;
@@ -133,6 +133,9 @@ mod tests {
             counts(&hosts)
         });
         assert_eq!(after_each, [[2, 0, 1], [2, 1, 1], [2, 1, 0]]);
+        // A change of the prober's share begins at the first target again.
+        hosts.take_over(HOSTS[0]);
+        assert_eq!(counts(&hosts), [2, 1, 0]);
     }
 
     #[test]
@@ -143,12 +146,14 @@ mod tests {
         for host in [HOSTS[0], HOSTS[2]] {
             hosts.get_mut(host).unwrap().answered = Moment(9);
             hosts.restarting.insert(host);
+            hosts.need_sockets.insert(host);
         }
         change(&mut hosts, &[0, 0]);
         assert_eq!(answered(&hosts), [Some(9), None, None]);
         change(&mut hosts, &[0, 1, 2]);
         assert_eq!(answered(&hosts), [Some(9), Some(0), Some(0)]);
-        let restarting = HOSTS.map(|host| hosts.restarting.contains(host));
-        assert_eq!(restarting, [true, false, false]);
+        for set in [&hosts.restarting, &hosts.need_sockets] {
+            assert_eq!(HOSTS.map(|host| set.contains(host)), [true, false, false]);
+        }
     }
 }
