@@ -98,6 +98,11 @@ pub fn run(rounds: usize) -> bool {
                 let usage = Usage::of(&daemon, &path, round);
                 println!("{}", history.add(usage, start.elapsed()));
             }
+            // A report takes longer with each host that has left. Much later, a build without
+            // optimisation would exceed its time limit on a busy machine.
+            if round == MIN_ROUNDS {
+                check_report(&daemon, round);
+            }
         }
         let mut faults = history.growth();
         faults.extend(left_behind(&daemon, rounds - LIVING));
@@ -132,6 +137,16 @@ fn play_round(daemon: &Daemon<'_>, folder: &Path, hosts: &Hosts, living: Range<u
         fs::remove_file(file).expect("it is ours");
     }
     until_judged(daemon, newest);
+}
+
+/// Checks that a report covers the hosts of the generations that have left, and further ones.
+fn check_report(daemon: &Daemon<'_>, generations: usize) {
+    let count = daemon.json("report")["target_count"].as_u64();
+    let removed = (generations * generation::HOSTS) as u64;
+    assert!(
+        count > Some(removed),
+        "{removed} hosts have left, but the report has {count:?}"
+    );
 }
 
 /// Describes the series that still name a generation before this one. Those of ended incidents stay
