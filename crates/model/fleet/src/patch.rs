@@ -2,11 +2,12 @@
 //! that is built from all lists, and whatever would make that hard to ensure is left to a rebuild.
 //!
 //! The planner rebuilds for a reload, with adopted services, if a changed target is listed twice,
-//! and occasionally to free unused labels. A shard is always recomputed from the whole fleet.
+//! and occasionally to free unused labels and classes. A shard is always recomputed from the whole
+//! fleet.
 
 use std::sync::Arc;
 
-use foldhash::HashMap;
+use foldhash::{HashMap, HashSet};
 
 use super::{Class, Fleet, Identity, LabelSet, Target, numbers::hash};
 
@@ -49,6 +50,10 @@ impl Fleet {
     /// Returns the next fleet, or `None` if it must be rebuilt. This one must have no adopted
     /// services.
     pub fn patched(&self, patch: &FleetPatch) -> Option<Self> {
+        // Only a rebuild reuses the numbers of classes, and each reload resets `appended`.
+        if patch.classes.len() > self.classes.len() && self.count_unused_classes() > MIN_APPENDED {
+            return None;
+        }
         let touched = self.find_touched(patch)?;
         let mut next = self.clone();
         next.version += 1;
@@ -89,6 +94,11 @@ impl Fleet {
         Some(next)
     }
 
+    fn count_unused_classes(&self) -> usize {
+        let used: HashSet<_> = self.iter().map(|(_, target)| target.class).collect();
+        self.classes.len() - used.len()
+    }
+
     /// Finds the targets of a patch in this fleet. Returns `None` if one of them is listed twice,
     /// before or after the patch, because only the order of all lists says which entry counts.
     fn find_touched<'a>(
@@ -126,5 +136,43 @@ impl Fleet {
 impl FleetPatch {
     fn identity<'a>(&self, target: &'a Target) -> (u32, Identity<'a>) {
         (self.classes[target.class.get()].group, Identity::of(target))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use probe_common::index::ClassIndex;
+
+    use super::*;
+
+    #[test]
+    fn classes_of_discovered_hosts_do_not_pile_up_over_reloads() {
+        let mut fleet = Fleet::default();
+        for round in 1..=3 * MIN_APPENDED as u64 {
+            // A reload replaces the list, and its host arrives afterwards.
+            let mut configured = Fleet::of_group("g", Vec::new());
+            fleet = configured.clone().succeed(&fleet, &[]);
+            let class = Class {
+                interval: Duration::from_millis(round),
+                ..Class::default()
+            };
+            let host = |class: usize| Target {
+                address: Some(([192, 0, 2, 1], 4862).into()),
+                class: ClassIndex(class as u16),
+                ..Target::default()
+            };
+            let patched = fleet.patched(&FleetPatch {
+                classes: [&fleet.classes[..], std::slice::from_ref(&class)].concat(),
+                removed: Vec::new(),
+                added: vec![(host(fleet.classes.len()), LabelSet::default())],
+            });
+            configured.classes.push(class.clone());
+            configured.targets.push(Some(host(1)));
+            fleet = patched.unwrap_or_else(|| configured.succeed(&fleet, &[]));
+            assert!(fleet.iter().map(|(_, at)| fleet.class_of(at)).eq([&class]));
+        }
+        assert_eq!(fleet.classes.len(), MIN_APPENDED + 1);
     }
 }
