@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use heartprobe_fleet::{Class, Fleet, Group, MinUp, Name};
+use heartprobe_fleet::{AUTO_GROUP, Class, Fleet, Group, MinUp, Name};
 use probe_common::index::ClassIndex;
 
 use super::{
@@ -75,10 +75,12 @@ fn empty_group_pages_unless_it_may_be_empty() {
     }
 }
 
-/// Returns a trial in which two hosts of `ldap` have not paged yet, and two later fleets: one in
+/// Returns a trial in which two hosts of a group have not paged yet, and two later fleets: one in
 /// which that group is empty, and one without the group.
-fn before_deletion() -> (Trial, [Arc<Fleet>; 2]) {
-    let fleet = with_ldap(web(0..30));
+fn before_deletion(group: &str) -> (Trial, [Arc<Fleet>; 2]) {
+    let fleet = changed(&with_ldap(web(0..30)), |fleet| {
+        fleet.groups[1].name = group.into();
+    });
     let (mut trial, empty) = (Trial::new(&fleet), without(&fleet, web(0..30)));
     let deleted = changed(&empty, |fleet| fleet.groups[1].gone = true);
     trial.kill(web(0..2), MINUTE);
@@ -88,14 +90,21 @@ fn before_deletion() -> (Trial, [Arc<Fleet>; 2]) {
 
 #[test]
 fn deleted_group_does_not_page_for_its_failing_hosts() {
-    let (mut trial, [_, deleted]) = before_deletion();
+    let (mut trial, [_, deleted]) = before_deletion("ldap");
     trial.replay.set_fleet(&deleted);
     assert_eq!(pages(&mut trial), [""; 0]);
 }
 
 #[test]
+fn adopted_hosts_page_although_their_group_has_vanished_with_them() {
+    let (mut trial, [_, vanished]) = before_deletion(AUTO_GROUP);
+    trial.replay.set_fleet(&vanished);
+    assert_eq!(pages(&mut trial), ["2 half group=auto"]);
+}
+
+#[test]
 fn deleted_group_ends_the_page_for_its_removed_hosts() {
-    let (mut trial, [empty, deleted]) = before_deletion();
+    let (mut trial, [empty, deleted]) = before_deletion("ldap");
     trial.replay.set_fleet(&empty);
     assert!(trial.run_until(10 * MINUTE).ended.is_empty());
     trial.replay.set_fleet(&deleted);

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use foldhash::{HashMap, HashSet};
-use heartprobe_fleet::{Fleet, Target};
+use heartprobe_fleet::{AUTO_GROUP, Fleet, Target};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -143,7 +143,9 @@ impl Records {
     /// healthy hosts, such a group would seem to be all down, and no new host can replace them.
     pub fn retain_groups(&mut self, fleet: &Fleet) {
         let groups = fleet.groups.iter().filter(|group| !group.gone);
-        let names: HashSet<_> = groups.map(|group| &*group.name).collect();
+        // The group of adopted hosts also vanishes when all of them have died.
+        let names = groups.map(|group| &*group.name).chain([AUTO_GROUP]);
+        let names: HashSet<_> = names.collect();
         for HostRecord { removed, .. } in self.0.values_mut() {
             removed.take_if(|host| !names.contains(&*host.id.group));
         }
