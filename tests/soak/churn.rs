@@ -139,13 +139,14 @@ fn play_round(daemon: &Daemon<'_>, folder: &Path, hosts: &Hosts, living: Range<u
     until_judged(daemon, newest);
 }
 
-/// Checks that a report covers the hosts of the generations that have left, and further ones.
+/// Checks that a report covers the hosts of the generations that have left, and the living ones.
+/// The newest generation may not be recorded yet.
 fn check_report(daemon: &Daemon<'_>, generations: usize) {
     let count = daemon.json("report")["target_count"].as_u64();
-    let removed = (generations * generation::HOSTS) as u64;
+    let listed = ((generations + LIVING - 1) * generation::HOSTS) as u64;
     assert!(
-        count > Some(removed),
-        "{removed} hosts have left, but the report has {count:?}"
+        count >= Some(listed),
+        "{listed} hosts were listed, but the report has {count:?}"
     );
 }
 
