@@ -2,8 +2,8 @@
 //! that is built from all lists, and whatever would make that hard to ensure is left to a rebuild.
 //!
 //! The planner rebuilds for a reload, with adopted services, if a changed target is listed twice,
-//! and occasionally to free unused labels and classes. A shard is always recomputed from the whole
-//! fleet.
+//! for a new class while many are unused, and occasionally to free unused labels. A shard is always
+//! recomputed from the whole fleet.
 
 use std::sync::Arc;
 

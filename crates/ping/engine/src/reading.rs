@@ -44,8 +44,8 @@ pub(super) fn read(
     })
 }
 
-/// Works like [`read`], but calls the function for each batch. It returns when the batch's last
-/// datagram arrived.
+/// Works like [`read`], but calls `take` for each batch. `take` returns the arrival time of the
+/// batch's last datagram.
 pub(super) fn read_batches(
     socket: &Socket,
     inbox: &mut Inbox,
