@@ -188,6 +188,14 @@ impl<'net> Browser<'net> {
         entries.map(|entry| text(&entry["message"])).collect()
     }
 
+    /// Returns the page's errors and warnings since the last call.
+    pub fn errors(&self) -> Vec<String> {
+        let mut errors = self.log("browser");
+        // The addresses of a new network settle late, and the page recovers from that.
+        errors.retain(|error| !error.contains("net::ERR_NETWORK_CHANGED"));
+        errors
+    }
+
     /// Waits for an element, and returns the path of a command for it. The parts of a view arrive one after the other.
     fn element(&self, selector: &str, command: &str) -> String {
         self.until(&format!("document.querySelector({})", json!(selector)));

@@ -118,7 +118,7 @@ fn group_is_named_only_if_the_name_is_ambiguous() {
             "[...document.querySelectorAll('{links}')].some((link) => link.textContent === '{names}')"
         ));
     }
-    assert_eq!(browser.log("browser"), [""; 0]);
+    assert_eq!(browser.errors(), [""; 0]);
 }
 
 #[test]

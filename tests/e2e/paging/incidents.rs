@@ -359,7 +359,7 @@ fn page_leads_from_a_headline_to_the_incident_and_shows_labels_as_text() {
     shows("closed");
     browser.click("#views a[data-page=incidents]");
     shows("9 of 9 hosts were down from");
-    assert_eq!(browser.log("browser"), [""; 0]);
+    assert_eq!(browser.errors(), [""; 0]);
 }
 
 #[test]

@@ -80,7 +80,7 @@ fn every_view_is_accessible() {
             );
             let fits = "const { scrollWidth, clientWidth } = document.documentElement; return scrollWidth <= clientWidth";
             assert_eq!(browser.run(fits), true, "/{path} fits into {width} px");
-            assert_eq!(browser.log("browser"), [""; 0], "/{path} has no error");
+            assert_eq!(browser.errors(), [""; 0], "/{path} has no error");
         }
     }
     // Without a mouse: search, and open a host of the map.

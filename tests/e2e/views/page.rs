@@ -35,10 +35,7 @@ fn map_shows(state: &str) -> String {
 
 /// Asserts that the page has run without an error, and has asked nobody but the monitor.
 pub fn assert_quiet(browser: &Browser<'_>) {
-    let mut errors = browser.log("browser");
-    // The addresses of a new network settle late, and the page recovers from that.
-    errors.retain(|error| !error.contains("net::ERR_NETWORK_CHANGED"));
-    assert_eq!(errors, [""; 0], "no error on the way");
+    assert_eq!(browser.errors(), [""; 0], "no error on the way");
     for entry in browser.log("performance") {
         let request = entry.split_once("\"request\":{");
         let url = request.and_then(|(_, request)| request.split_once("\"url\":\""));
