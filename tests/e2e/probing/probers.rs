@@ -1,6 +1,10 @@
 //! Several probers that share a fleet.
 
-use std::{process::Command, time::Duration};
+use std::{
+    cell::Cell,
+    process::Command,
+    time::{Duration, Instant},
+};
 
 use heartprobe_tests::{
     cgroup::Cgroup,
@@ -69,11 +73,20 @@ fn prober_is_added_before_the_first_falls_behind() {
     let net = Net::new();
     let _hosts = HOSTS.map(|host| Host::start(&net.fleet, host));
     let daemon = Daemon::run(&net.monitor, &config("", "200ms", "198.18.64.0/18"));
-    let after = Duration::from_mins(1);
-    daemon.until("two probers share the fleet", after, |_| {
-        !daemon
-            .lines_with("2 probers share the fleet now")
-            .is_empty()
+    let (after, load) = (Duration::from_mins(1), Cell::new((200, Instant::now())));
+    daemon.until("two probers share the fleet", after, |scrape| {
+        let shares = daemon.lines_with("2 probers share the fleet now");
+        let busy = scrape.metric("heartprobe_prober_busy_ratio", &[("prober", "0")]);
+        let (interval, since) = load.get();
+        // A fast machine needs more pings to keep a prober busy.
+        let is_idle = busy.is_some_and(|busy| busy < 0.7);
+        if shares.is_empty() && is_idle && since.elapsed() > Duration::from_secs(3) {
+            let interval = (interval * 85 / 100).max(60);
+            eprintln!("the prober is not busy ({busy:?}), so the interval becomes {interval} ms");
+            daemon.reload(&config("", &format!("{interval}ms"), "198.18.64.0/18"));
+            load.set((interval, Instant::now()));
+        }
+        !shares.is_empty()
     });
     for host in HOSTS {
         daemon.until_state(host, State::Up);
