@@ -107,8 +107,6 @@ impl Prober {
 
     /// Starts a transition. The old classes keep their numbers, so a target is pinged as before until its step is taken.
     fn begin(&mut self, transition: Transition) {
-        // The steps of the last change may have ended before its last target.
-        self.heartbeats.settle();
         match transition {
             Transition::Fleet(fleet, steps) => {
                 self.context.classes = fleet.classes.iter().map(Class::probe_policy).collect();
