@@ -30,9 +30,14 @@ impl Heartbeats {
         sessions: &Sessions,
     ) {
         for number in self.owners.prefetch(identities) {
-            black_box((sessions.row(rows, number).class(), sessions.state(number)));
-            self.get(number).inspect(|known| known.prefetch());
+            self.prefetch_service(number, rows, sessions);
         }
+    }
+
+    /// Side by side, these cache misses take the time of one.
+    fn prefetch_service(&self, number: ServiceIndex, rows: &[Row], sessions: &Sessions) {
+        black_box((sessions.row(rows, number).class(), sessions.state(number)));
+        self.get(number).inspect(|known| known.prefetch());
     }
 
     /// Judges a beat that arrived at a socket with a valid tag, and records it if it counts. Also returns the answer, if its
@@ -54,9 +59,8 @@ impl Heartbeats {
             None => (self.owners).find(beat.message(), source, arrival.at, services),
         };
         if let Some(number) = number {
-            // Side by side, these cache misses take the time of one.
-            black_box((sessions.row(rows, number).class(), sessions.state(number)));
-            self.get(number).inspect(|known| known.prefetch());
+            // The batch's prefetch misses the services that are found by their address.
+            self.prefetch_service(number, rows, sessions);
         }
         if let Some(service) = number
             && self.get(service).is_some_and(|known| !known.admits(source))
